@@ -52,7 +52,8 @@ impl Address {
             "http" | "https" => return Err(format!("write s3://BUCKET/PREFIX --endpoint {scheme}://HOST")),
             _ => return Err(format!("`{url}` is not s3://BUCKET/PREFIX or file:///DIRECTORY")),
         };
-        let (endpoint, region) = (endpoint.trim().trim_end_matches('/').to_owned(), region.trim().to_owned());
+        let endpoint = endpoint.trim().trim_end_matches('/').to_owned();
+        let region = region.trim().to_owned();
         if !url.starts_with("s3:") && (!endpoint.is_empty() || !region.is_empty()) {
             return Err("only an s3:// address has an endpoint and a region".to_owned());
         }

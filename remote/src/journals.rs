@@ -45,7 +45,8 @@ impl JournalWriter {
         if self.packer.bytes() == 0 {
             return Ok(());
         }
-        let ((home, point, shard), packer) = (self.name, std::mem::take(&mut self.packer));
+        let (home, point, shard) = self.name;
+        let packer = std::mem::take(&mut self.packer);
         self.written += 1;
         self.objects
             .put(names::journal(home, point, shard, self.written), packer.finish(Vec::new()).await?)

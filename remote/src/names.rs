@@ -147,12 +147,14 @@ pub enum Name {
 impl Name {
     /// `None` unless Ringlog would write exactly this name.
     pub fn parse(name: &str) -> Option<Name> {
-        let (path, hex) = (Vec::from_iter(name.split('/')), |text: &str| u64::from_str_radix(text, 16).ok());
-        let (home, fields) = (hex(path[0])?, Vec::from_iter(path.last()?.split('-')));
+        let path = Vec::from_iter(name.split('/'));
+        let hex = |text: &str| u64::from_str_radix(text, 16).ok();
+        let home = hex(path[0])?;
+        let fields = Vec::from_iter(path.last()?.split('-'));
         let (parsed, written) = match (&path[1..], &fields[..]) {
             (["logs", topic, label, branch, _], [end, base, newest, uploaded]) => {
-                let (log, (epoch, copied)) =
-                    (PartitionId::with_label(topic.parse().ok()?, label)?, branch.split_once('-')?);
+                let log = PartitionId::with_label(topic.parse().ok()?, label)?;
+                let (epoch, copied) = branch.split_once('-')?;
                 let segment = SegmentName {
                     folder: Folder { home, log, branch: (epoch.parse().ok()?, copied.parse().ok()?) },
                     offsets: Some(base.parse().ok()?..end.parse().ok()?)

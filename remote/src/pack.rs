@@ -77,7 +77,8 @@ impl Packer {
     /// # Panics
     /// If there is no batch.
     pub async fn add(&mut self, log: PartitionId, writer: u64, batches: Vec<Bytes>) -> Result<(), Error> {
-        let (from, length) = (self.bytes() as u64, batches.iter().map(Bytes::len).sum::<usize>());
+        let from = self.bytes() as u64;
+        let length = batches.iter().map(Bytes::len).sum::<usize>();
         let copy = move || {
             let headers = Vec::from_iter(
                 batches.iter().map(|batch| BatchHeader::parse(batch).expect("it is from a log")),
@@ -85,7 +86,8 @@ impl Packer {
             let offsets = headers[0].base_offset..headers[headers.len() - 1].next_offset();
             let newest_ms = headers.iter().map(|header| header.max_timestamp).fold(i64::MIN, i64::max);
             let content = Bytes::from(batches.concat());
-            let (bytes, crc) = (from..from + length as u64, crc32c::crc32c(&content));
+            let bytes = from..from + length as u64;
+            let crc = crc32c::crc32c(&content);
             (Block { log, writer, offsets, newest_ms, bytes, crc }, content)
         };
         let (block, content) = if length <= SMALL_BYTES { copy() } else { aside(copy).await? };
@@ -150,12 +152,14 @@ impl Footer {
         if crc32c::crc32c(rest) != crc.get_u32_le() && !mutant("footer-unchecked") {
             return Err("the checksum of its footer does not match".to_owned());
         }
-        let (mut counts, mut position) = (&rest[rest.len() - 12..], 0);
+        let mut counts = &rest[rest.len() - 12..];
+        let mut position = 0;
         let block = |_| {
             let log = PartitionId { topic: rest.get_u64_le(), partition: rest.get_u32_le() };
             let bytes = position..position + u64::from(rest.get_u32_le());
             position = bytes.end;
-            let (writer, offsets) = (rest.get_u64_le(), rest.get_i64_le()..rest.get_i64_le());
+            let writer = rest.get_u64_le();
+            let offsets = rest.get_i64_le()..rest.get_i64_le();
             Block { log, writer, offsets, newest_ms: rest.get_i64_le(), bytes, crc: rest.get_u32_le() }
         };
         let blocks = Vec::from_iter((0..counts.get_u32_le()).map(block));
@@ -166,9 +170,10 @@ impl Footer {
         let is_sane = blocks
             .iter()
             .all(|one| !one.bytes.is_empty() && (0..one.offsets.end).contains(&one.offsets.start));
-        match is_sane && position + length == pack_bytes {
-            true => Ok(Footer { blocks, aborted: Arc::new(aborted.collect()) }),
-            false => Err("its index does not fit its size".to_owned()),
+        if is_sane && position + length == pack_bytes {
+            Ok(Footer { blocks, aborted: Arc::new(aborted.collect()) })
+        } else {
+            Err("its index does not fit its size".to_owned())
         }
     }
 
@@ -196,7 +201,8 @@ impl Block {
         if crc32c::crc32c(content) != self.crc {
             return Err(damage("a checksum does not match"));
         }
-        let (mut batches, mut next) = (Vec::new(), self.offsets.start);
+        let mut batches = Vec::new();
+        let mut next = self.offsets.start;
         for batch in split_batches(content) {
             let (header, bytes) = batch.map_err(|error| damage(&error.to_string()))?;
             // Compaction may have put one empty batch in the place of several while the block was made.

@@ -197,9 +197,10 @@ impl Share {
 impl Point {
     pub(crate) fn decode(bytes: &[u8]) -> Result<Point, String> {
         let point: Point = decode(bytes)?;
-        match point.share.rows.is_sorted_by(|one, next| one.id() < next.id()) {
-            true => point.share.check().map(|()| point),
-            false => Err("its partitions are not sorted".to_owned()),
+        if point.share.rows.is_sorted_by(|one, next| one.id() < next.id()) {
+            point.share.check().map(|()| point)
+        } else {
+            Err("its partitions are not sorted".to_owned())
         }
     }
 

@@ -134,7 +134,8 @@ impl Cache {
         let wanted = later
             .iter()
             .take_while(|block| block.bytes.end <= last_byte && block.offsets.start < found.offsets.end);
-        let (blocks, name) = (Vec::from_iter(wanted.cloned()), found.segment.name.to_string());
+        let blocks = Vec::from_iter(wanted.cloned());
+        let name = found.segment.name.to_string();
         end.set(blocks.last().map(|last| last.offsets.end.min(found.offsets.end)));
         let middle = &footer.blocks[footer.blocks.len() / 2];
         let next = found.offsets.end..offsets.end;
@@ -209,8 +210,11 @@ impl Cache {
             reached("remote reader waits for room");
             return None;
         }
-        let (folder, offset, end) = (span.0, span.1.start, Rc::<Cell<_>>::default());
-        let (cache, known_end) = (Rc::downgrade(self), Rc::clone(&end));
+        let folder = span.0;
+        let offset = span.1.start;
+        let end = Rc::<Cell<_>>::default();
+        let cache = Rc::downgrade(self);
+        let known_end = Rc::clone(&end);
         let fetch = async move {
             let cache =
                 cache.upgrade().ok_or_else(|| Error::Unavailable("it has another address now".to_owned()))?;
@@ -297,8 +301,8 @@ impl Cache {
             if found.segment.name.newest_ms < time_ms {
                 continue;
             }
-            let (footer, wanted) =
-                (self.footer(&found).await?, found.offsets.start..found.offsets.end.min(until));
+            let footer = self.footer(&found).await?;
+            let wanted = found.offsets.start..found.offsets.end.min(until);
             let overlaps = |from: i64, end: i64| from < wanted.end && end > wanted.start;
             for block in footer
                 .blocks
@@ -345,8 +349,14 @@ fn for_reader(offset: i64, error: Error) -> ReadError {
 impl Reader {
     /// A reader with an empty cache.
     pub fn new(objects: &Rc<Objects>) -> Reader {
-        let (loads, readers, listings, footers, fault) = Default::default();
-        Reader(Rc::new(Cache { objects: Rc::clone(objects), loads, readers, listings, footers, fault }))
+        Reader(Rc::new(Cache {
+            objects: Rc::clone(objects),
+            loads: Default::default(),
+            readers: Default::default(),
+            listings: Default::default(),
+            footers: Default::default(),
+            fault: Default::default(),
+        }))
     }
 
     /// What a consumer has lately found missing or damaged.

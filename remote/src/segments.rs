@@ -29,11 +29,10 @@ impl Found {
             (block.log == name.folder.log && block.offsets.start <= end && end < block.offsets.end)
                 .then_some(block.offsets.end)
         };
-        match footer.blocks.iter().try_fold(name.offsets.start, follow) == Some(name.offsets.end) {
-            true => Ok(footer),
-            false => {
-                Err(Error::Damaged(name.to_string(), "it has other records than its name says".to_owned()))
-            }
+        if footer.blocks.iter().try_fold(name.offsets.start, follow) == Some(name.offsets.end) {
+            Ok(footer)
+        } else {
+            Err(Error::Damaged(name.to_string(), "it has other records than its name says".to_owned()))
         }
     }
 }

@@ -149,7 +149,8 @@ impl Bucket for SimulatedBucket {
 
     fn list(&self, folder: String, after: String, most: usize) -> Call<Vec<Object>> {
         self.call(Vec::new(), move |state| {
-            let (objects, folder) = (state.objects.borrow(), format!("{folder}/"));
+            let objects = state.objects.borrow();
+            let folder = format!("{folder}/");
             let later = objects.range((Bound::Excluded(after.max(folder.clone())), Bound::Unbounded));
             let object = |(name, (content, written_ms)): (&String, &(Bytes, i64))| Object {
                 name: name.clone(),

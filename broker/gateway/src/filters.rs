@@ -96,7 +96,8 @@ impl<K: Ord, V> Filters<K, V> {
     }
 
     pub fn remove(&mut self, filter: &str, key: &K) {
-        let (mut at, mut path) = (ROOT, Vec::new());
+        let mut at = ROOT;
+        let mut path = Vec::new();
         for level in self.syntax.levels(filter) {
             let Some(child) = self.nodes[at].children.get(level) else { return };
             path.push((std::mem::replace(&mut at, *child), level));
@@ -116,7 +117,8 @@ impl<K: Ord, V> Filters<K, V> {
     /// The values of all filters that match a name, each once.
     pub fn matching(&self, name: &str) -> impl Iterator<Item = &(K, V)> + use<'_, K, V> {
         let mut has_wildcards = self.syntax == Syntax::Amqp || !name.starts_with('$');
-        let (mut reached, mut next) = (vec![ROOT], Vec::new());
+        let mut reached = vec![ROOT];
+        let mut next = Vec::new();
         for level in self.syntax.levels(name) {
             if has_wildcards {
                 self.add_empty_matches(&mut reached);

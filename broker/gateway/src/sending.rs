@@ -45,8 +45,14 @@ pub struct Sending<T> {
 
 impl<T> Sending<T> {
     pub fn new(gateway: &Rc<Gateway>) -> Sending<T> {
-        let (entries, bytes, failure, added, removed) = Default::default();
-        Sending { gateway: Rc::clone(gateway), entries, bytes, failure, added, removed }
+        Sending {
+            gateway: Rc::clone(gateway),
+            entries: Default::default(),
+            bytes: Default::default(),
+            failure: Default::default(),
+            added: Default::default(),
+            removed: Default::default(),
+        }
     }
 
     pub fn gateway(&self) -> &Rc<Gateway> {

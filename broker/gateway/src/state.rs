@@ -64,20 +64,18 @@ impl Gateway {
             false,
         );
         let node = Caller { principal: Principal::user(NAME), proof: Proof::Gateway, ..stranger };
-        let (client, producers, swept_at, catalog, sending_bytes, has_sent, room_in_queues, reassembly) =
-            Default::default();
         let shard = Rc::clone(shard);
         Rc::new(Gateway {
             shard,
             node,
-            client,
-            producers,
-            swept_at,
-            catalog,
-            sending_bytes,
-            has_sent,
-            room_in_queues,
-            reassembly,
+            client: Default::default(),
+            producers: Default::default(),
+            swept_at: Default::default(),
+            catalog: Default::default(),
+            sending_bytes: Default::default(),
+            has_sent: Default::default(),
+            room_in_queues: Default::default(),
+            reassembly: Default::default(),
         })
     }
 
@@ -91,7 +89,9 @@ impl Gateway {
         if let Some(client) = self.client.get() {
             return Ok(client);
         }
-        let (cores, own, caller) = (self.shard.cores().clone(), self.shard.node().number, self.node.clone());
+        let cores = self.shard.cores().clone();
+        let own = self.shard.node().number;
+        let caller = self.node.clone();
         let dialer =
             Dialer::Core(Arc::new(move |node| Box::pin(dial(cores.clone(), (own, node), caller.clone()))));
         let client = Box::pin(Client::builder().client_id(NAME).dial(dialer, own)).await;

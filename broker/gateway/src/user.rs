@@ -40,8 +40,13 @@ pub struct User {
 impl User {
     pub(crate) fn new(shard: &Rc<Shard>, caller: Caller) -> User {
         let throttle = RefCell::new(Rc::new(Throttle::new(shard.security(), Arc::new(caller))));
-        let (version, allowed) = Default::default();
-        User { shard: Rc::clone(shard), connection: random_u64(), throttle, version, allowed }
+        User {
+            shard: Rc::clone(shard),
+            connection: random_u64(),
+            throttle,
+            version: Default::default(),
+            allowed: Default::default(),
+        }
     }
 
     pub fn caller(&self) -> Arc<Caller> {
@@ -56,9 +61,10 @@ impl User {
 
     /// Checks what the client has asked for. A refusal gets an audit record.
     pub fn check<A: Action>(&self, name: Name<'_>) -> Result<(), Refusal> {
-        match self.may::<A>(name) {
-            true => Ok(()),
-            false => Ok(check::<A, _>(&self.shard, &self.caller(), [name.0, name.1].concat()).map(drop)?),
+        if self.may::<A>(name) {
+            Ok(())
+        } else {
+            Ok(check::<A, _>(&self.shard, &self.caller(), [name.0, name.1].concat()).map(drop)?)
         }
     }
 
@@ -69,9 +75,10 @@ impl User {
 
     /// Checks what the client does with a topic of its own, for which it needs no ACL.
     pub fn check_own<A: Action>(&self, topic: &str) -> Result<(), Refusal> {
-        match self.may_by::<A>(("", topic), |shard, caller, name| !is_denied::<A>(shard, caller, name)) {
-            true => Ok(()),
-            false => self.check::<A>(("", topic)),
+        if self.may_by::<A>(("", topic), |shard, caller, name| !is_denied::<A>(shard, caller, name)) {
+            Ok(())
+        } else {
+            self.check::<A>(("", topic))
         }
     }
 
@@ -82,7 +89,8 @@ impl User {
         (prefix, rest): Name<'_>,
         decide: impl FnOnce(&Shard, &Caller, &str) -> bool,
     ) -> bool {
-        let (version, mut allowed) = (self.shard.security().version(), self.allowed.borrow_mut());
+        let version = self.shard.security().version();
+        let mut allowed = self.allowed.borrow_mut();
         if self.version.replace(version) != version && !mutant("gateway-rights-kept") {
             allowed.clear();
         }

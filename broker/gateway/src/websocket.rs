@@ -159,7 +159,9 @@ impl Frames {
     /// Reads the header, if it is complete. `None`: the header is not valid.
     fn begin_frame(&mut self) -> Option<()> {
         let [first, second, rest @ ..] = &self.header[..] else { return Some(()) };
-        let (is_last, opcode, short) = (first & 0x80 != 0, first & 0x7f, second & 0x7f);
+        let is_last = first & 0x80 != 0;
+        let opcode = first & 0x7f;
+        let short = second & 0x7f;
         let is_valid = match opcode {
             CONTINUATION => self.is_in_message,
             TEXT | BINARY => !self.is_in_message,
@@ -198,7 +200,9 @@ mod tests {
     }
 
     fn unpacked(bytes: &[u8], step: usize) -> (BytesMut, BytesMut) {
-        let (mut frames, mut payload, mut replies) = (Frames::default(), BytesMut::new(), BytesMut::new());
+        let mut frames = Frames::default();
+        let mut payload = BytesMut::new();
+        let mut replies = BytesMut::new();
         bytes.chunks(step).for_each(|part| frames.unpack(part, &mut payload, &mut replies));
         (payload, replies)
     }

@@ -57,26 +57,27 @@ pub fn serve<F: Future<Output = ()> + 'static>(
     run: impl FnOnce(Rc<Wire>, Reader) -> F,
 ) {
     let (clients, gateway): (Rc<Clients>, Rc<Gateway>) = (offers.get(), offers.get());
-    let (user, is_websocket) = (User::new(&gateway.shard, caller), input.websocket.is_some());
-    let (outbox, has_sent_close, renewed, is_sent_away, sent_away) = Default::default();
+    let user = User::new(&gateway.shard, caller);
+    let is_websocket = input.websocket.is_some();
     let wire = Rc::new(Wire {
         gateway,
         user,
         listener,
         stream,
-        outbox,
+        outbox: Default::default(),
         is_websocket,
-        has_sent_close,
-        renewed,
-        is_sent_away,
-        sent_away,
+        has_sent_close: Default::default(),
+        renewed: Default::default(),
+        is_sent_away: Default::default(),
+        sent_away: Default::default(),
     });
     let reader = Reader { wire: Rc::clone(&wire), input, silence: None, memory: None };
     // Without the box, the task would have memory for it twice.
     let running = Box::pin(run(Rc::clone(&wire), reader));
     let is_welcome = !clients.is_sending_away();
     clients.serve(0, |id| {
-        let (sending, client) = (Rc::clone(&wire), Rc::clone(&wire));
+        let sending = Rc::clone(&wire);
+        let client = Rc::clone(&wire);
         let serving = async move {
             let _sender = spawn(async move {
                 select(

@@ -167,7 +167,8 @@ impl Engine {
         match command {
             Command::Connect { patience, reply } => reply.send(pool.first_connection(patience).await),
             Command::CreateTopic { name, partitions, config, reply } => {
-                reply.send(control::create_topic(pool, name, partitions, config).await) }
+                reply.send(control::create_topic(pool, name, partitions, config).await)
+            }
             Command::AlterTopic { ask, reply } => reply.send(control::alter_topic(pool, &ask).await),
             Command::DeleteTopic { name, reply } => reply.send(control::delete_topic(pool, name).await),
             Command::Topics { reply } => reply.send(control::topics(pool).await),

@@ -42,7 +42,8 @@ impl Keys {
 
     /// Takes the form of `~/.aws/credentials` and that of a shell. Of several profiles, it takes `default`.
     fn parse(text: &str) -> Option<Keys> {
-        let (mut values, mut is_wanted) = (BTreeMap::new(), true);
+        let mut values = BTreeMap::new();
+        let mut is_wanted = true;
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
         let profiles = lines.clone().filter(|line| line.starts_with('[')).count();
         for line in lines.filter(|line| !line.starts_with(['#', ';'])) {

@@ -173,9 +173,10 @@ impl Bucket for RealBucket {
             written_ms: found.last_modified.timestamp_millis(),
         };
         self.call(folder, async move |store, path| {
-            let found = match after.is_empty() {
-                true => store.list(Some(&path)),
-                false => store.list_with_offset(Some(&path), &Path::parse(&after)?),
+            let found = if after.is_empty() {
+                store.list(Some(&path))
+            } else {
+                store.list_with_offset(Some(&path), &Path::parse(&after)?)
             };
             let mut all: Vec<Object> = found.take(read).map_ok(object).try_collect().await?;
             all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
@@ -207,7 +208,8 @@ fn explain(name: String, error: &object_store::Error) -> Error {
     }
     let text = cause.to_string();
     let element = |tag: &str| Some(text.split_once(&format!("<{tag}>"))?.1.split_once('<')?.0);
-    let (code, message) = (element("Code").unwrap_or_default(), element("Message"));
+    let code = element("Code").unwrap_or_default();
+    let message = element("Message");
     let advice = match code {
         "NoSuchBucket" => "; create the bucket first",
         "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "ExpiredToken" | "InvalidToken" => {

@@ -67,8 +67,8 @@ fn the_footer_of_a_pack_is_encoded_as_documented() {
     let documented =
         PAGE.split_once("```text footer of a pack\n").and_then(|(_, rest)| rest.split_once("```")).unwrap().0;
     let digits = documented.lines().flat_map(|line| line.split("  ").next()).flat_map(str::split_whitespace);
-    let (documented, pack) =
-        (Vec::from_iter(digits.map(|byte| u8::from_str_radix(byte, 16).unwrap())), example_pack());
+    let documented = Vec::from_iter(digits.map(|byte| u8::from_str_radix(byte, 16).unwrap()));
+    let pack = example_pack();
     let footer = Footer::decode(&pack, pack.len() as u64).unwrap();
     assert_eq!(
         format!("{:02x?}", &pack[footer.blocks[1].bytes.end as usize..]),
@@ -127,7 +127,8 @@ fn fuzz_pack() {
             let crc = crc32c::crc32c(&pack[from..at]);
             pack[at..at + 4].copy_from_slice(&crc.to_le_bytes());
         }
-        let (footer, pack) = (Footer::decode(&pack, pack.len() as u64)?, Bytes::from(pack));
+        let footer = Footer::decode(&pack, pack.len() as u64)?;
+        let pack = Bytes::from(pack);
         assert!(pack.ends_with(&footer.encode()));
         for mut block in footer.blocks {
             let content = pack.slice(block.bytes.start as usize..block.bytes.end as usize);

@@ -59,7 +59,9 @@ fn many_readers_get_their_records_and_little_else_is_fetched() {
 fn a_reader_with_small_reads_gets_large_ranges() {
     run(None, async |bucket, objects| {
         segment(&objects, Folder::of(branch(LOG), LOG), 0..100, 130_000).await;
-        let (reader, calls, mut next) = (Reader::new(&objects), bucket.used().0, 0);
+        let reader = Reader::new(&objects);
+        let calls = bucket.used().0;
+        let mut next = 0;
         while next < 100 {
             next = reader
                 .read(LOG, part(LOG, 0..100), next..100, BLOCK_BYTES + 9_000)
@@ -101,12 +103,14 @@ fn more_readers_than_the_cache_holds_take_turns() {
 #[test]
 fn a_missing_or_damaged_segment_is_named_and_the_others_are_read() {
     run(None, async |bucket, objects| {
-        let (folder, reader) = (Folder::of(branch(LOG), LOG), Reader::new(&objects));
+        let folder = Folder::of(branch(LOG), LOG);
+        let reader = Reader::new(&objects);
         let mut names = Vec::new();
         for offsets in [0..10, 10..20, 20..30, 30..40] {
             names.push(segment(&objects, folder, offsets, 10).await);
         }
-        let (gone, mut damaged) = (bucket.content(&names[1]), bucket.content(&names[2]).unwrap().to_vec());
+        let gone = bucket.content(&names[1]);
+        let mut damaged = bucket.content(&names[2]).unwrap().to_vec();
         damaged[70] ^= 1;
         bucket.set(&names[1], None);
         bucket.set(&names[2], Some(damaged.into()));
@@ -133,7 +137,8 @@ fn a_missing_or_damaged_segment_is_named_and_the_others_are_read() {
 #[test]
 fn of_segments_that_overlap_the_later_upload_counts_also_for_a_time() {
     run(None, async |bucket, objects| {
-        let (folder, reader) = (Folder::of(branch(LOG), LOG), Reader::new(&objects));
+        let folder = Folder::of(branch(LOG), LOG);
+        let reader = Reader::new(&objects);
         bucket.set(&identity(HOME), Some("cluster".into()));
         segment(&objects, folder, 0..10, 10).await;
         segment(&objects, folder, 10..30, 99).await;

@@ -61,7 +61,8 @@ pub async fn replace(
 ) -> Result<bool, TopicError> {
     let stored =
         |all: Entries| all.into_iter().map(|(key, value)| (format!("{ROUTING}{key}"), value)).collect();
-    let (seen, changes) = (stored(seen), stored(changes));
+    let seen = stored(seen);
+    let changes = stored(changes);
     let replace = async move |home: Rc<Shard>| home.decider().replace_entries(seen, changes).await;
     shard.cores().call(HOME_SHARD, replace).await.unwrap_or(Err(TopicError::Stopping))
 }

@@ -58,31 +58,22 @@ pub struct Channel {
 
 impl Channel {
     pub fn new(session: &Rc<Session>, replies: &Rc<Replies>, number: u16) -> Channel {
-        let (
-            published,
-            last_queue,
-            subscriptions,
-            guest,
-            reply_address,
-            delivered,
-            unacknowledged,
-            prefetch,
-            is_paused,
-        ) = Default::default();
-        let (outlet, session, replies) = (session.outlet_for(number), Rc::clone(session), Rc::clone(replies));
+        let outlet = session.outlet_for(number);
+        let session = Rc::clone(session);
+        let replies = Rc::clone(replies);
         Channel {
             session,
             replies,
             outlet,
-            published,
-            last_queue,
-            subscriptions,
-            guest,
-            reply_address,
-            delivered,
-            unacknowledged,
-            prefetch,
-            is_paused,
+            published: Default::default(),
+            last_queue: Default::default(),
+            subscriptions: Default::default(),
+            guest: Default::default(),
+            reply_address: Default::default(),
+            delivered: Default::default(),
+            unacknowledged: Default::default(),
+            prefetch: Default::default(),
+            is_paused: Default::default(),
         }
     }
 

@@ -226,7 +226,8 @@ impl Connection {
 
     /// Handles a frame for the connection, or for a channel that is not open.
     async fn without_channel(&mut self, number: u16, frame: Frame) -> Result<(), Exception> {
-        let (session, is_closing) = (Rc::clone(&self.session), self.channels.contains_key(&number));
+        let session = Rc::clone(&self.session);
+        let is_closing = self.channels.contains_key(&number);
         session.wire.outbox.wait_for_room().await;
         match (number, frame) {
             (0, Frame::Method(Method::ConnectionUpdateSecret { secret, .. })) => {

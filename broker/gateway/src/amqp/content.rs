@@ -58,7 +58,8 @@ impl Content {
         let typed = record.header(TYPED).and_then(|bytes| Table::decode(bytes.clone()).ok());
         let is_typed =
             BTreeSet::from_iter(typed.iter().flat_map(|table| &table.0).map(|(name, _)| name.as_str()));
-        let (mut values, mut plain) = (Vec::new(), Vec::new());
+        let mut values = Vec::new();
+        let mut plain = Vec::new();
         for Header { name, value } in record.headers {
             if name.starts_with(PREFIX) {
                 values.extend(Properties::named(&name).zip(value));

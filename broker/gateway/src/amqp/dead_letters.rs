@@ -109,7 +109,8 @@ async fn route(sending: &Sending<Job>, mut dead_letter: ConsumedRecord) -> Resul
             let (content, circle) =
                 bury(Content::of(dead_letter.clone(), source.local_name()), source, reason);
             let keys = keys_of(&content);
-            let (keys, message) = (Vec::from_iter(keys.iter().map(String::as_str)), content.into_message());
+            let keys = Vec::from_iter(keys.iter().map(String::as_str));
+            let message = content.into_message();
             let queues = gateway.catalog().route((&source.vhost, exchange), &keys, &message.headers)?;
             let is_meant = |queue: &&Queue| {
                 gateway.has_queue(queue) && !circle.iter().any(|name| name == queue.local_name())
@@ -144,7 +145,8 @@ fn keys_of(content: &Content) -> Vec<String> {
 /// The message for the dead-letter exchange, with RabbitMQ's history. Also returns the queues that it must
 /// not reach again: it has died in them by a limit, and no consumer has rejected it since.
 fn bury(mut content: Content, source: &Queue, reason: &str) -> (Content, Vec<String>) {
-    let (queue, exchange) = (Value::text(source.local_name()), Value::text(&content.exchange));
+    let queue = Value::text(source.local_name());
+    let exchange = Value::text(&content.exchange);
     let mut deaths = match content.headers().remove(DEATHS) {
         Some(Value::Array(all)) => Vec::from_iter(
             all.into_iter().filter_map(|one| if let Value::Table(one) = one { Some(one) } else { None }),

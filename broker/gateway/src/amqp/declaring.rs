@@ -13,7 +13,8 @@ use crate::routing::replies::REPLY_QUEUE;
 
 /// Handles a method, and returns its reply if the client wants one.
 pub async fn handle(channel: &Channel, method: Method) -> Result<Option<Method>, Exception> {
-    let (session, routing) = (&channel.session, channel.session.routing());
+    let session = &channel.session;
+    let routing = channel.session.routing();
     let vhost = routing.vhost;
     let of_exchange = |from: &str, to: &str, key, arguments| {
         binding(vhost, from, Destination::Exchange(vhost.full(to)), key, arguments)
@@ -106,7 +107,8 @@ fn of_queue(
     key: String,
     arguments: Table,
 ) -> Result<Binding, Exception> {
-    let (has_neither, queue) = (queue.is_empty() && key.is_empty(), queue_name(channel, queue)?);
+    let has_neither = queue.is_empty() && key.is_empty();
+    let queue = queue_name(channel, queue)?;
     let vhost = &channel.session.terms.vhost;
     Ok(binding(
         vhost,
@@ -124,7 +126,8 @@ async fn declare_queue(
     options: Option<Options>,
     is_exclusive: bool,
 ) -> Result<Method, Exception> {
-    let (session, routing) = (&channel.session, channel.session.routing());
+    let session = &channel.session;
+    let routing = channel.session.routing();
     if name.starts_with(REPLY_QUEUE) {
         return Ok(Method::QueueDeclareOk { name, messages: 0, consumers: 1 });
     }
@@ -155,7 +158,8 @@ async fn delete_queue(
     if_unused: bool,
     if_empty: bool,
 ) -> Result<u64, Refusal> {
-    let (session, routing) = (&channel.session, channel.session.routing());
+    let session = &channel.session;
+    let routing = channel.session.routing();
     session.settled().await;
     let delete = async {
         let queue = routing.queue::<to::DeleteTopic>(name).await?;

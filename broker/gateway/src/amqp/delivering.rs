@@ -67,17 +67,11 @@ pub async fn handle(channel: &Rc<Channel>, method: Method) -> Result<Option<Meth
         Method::BasicConsume { queue, consumer, no_ack, exclusive, no_wait, arguments, .. } => {
             let tag = if consumer.is_empty() { names::random("amq.ctag-") } else { consumer };
             check_consumer(channel, &tag, &arguments)?;
-            match queue == REPLY_QUEUE {
-                true => consume_replies(channel, &tag, no_ack).await?,
-                false => {
-                    consume(
-                        channel,
-                        (queue, &tag),
-                        no_ack,
-                        if exclusive { Role::Sole } else { Role::Consumer },
-                    )
+            if queue == REPLY_QUEUE {
+                consume_replies(channel, &tag, no_ack).await?
+            } else {
+                consume(channel, (queue, &tag), no_ack, if exclusive { Role::Sole } else { Role::Consumer })
                     .await?
-                }
             }
             // No task runs before this reply is sent, so it comes before the first message.
             (!no_wait).then_some(Method::BasicConsumeOk { consumer: tag })
@@ -152,16 +146,15 @@ async fn consume(
     }
     let permit = session.wire.user.permit_consumer(queue)?;
     let consumer = Consumer::join(&session.wire, permit, role).await?;
-    let (unacknowledged, last_served, task) = Default::default();
     let prefetch = Cell::new(channel.prefetch.get()[0]);
     let subscription = Rc::new(Subscription {
         tag: tag.to_owned(),
         consumer,
         no_ack,
         prefetch,
-        unacknowledged,
-        last_served,
-        task,
+        unacknowledged: Default::default(),
+        last_served: Default::default(),
+        task: Default::default(),
     });
     channel.subscriptions.borrow_mut().insert(tag.to_owned(), Rc::clone(&subscription));
     session.consumers.update(|count| count + 1);
@@ -205,7 +198,8 @@ fn prepare(
     record: ConsumedRecord,
     message: &Unacknowledged,
 ) -> (u64, bool, Content) {
-    let (mut content, returns) = (Content::of(record, queue.local_name()), message.deliveries() - 1);
+    let mut content = Content::of(record, queue.local_name());
+    let returns = message.deliveries() - 1;
     if returns > 0 && queue.options.delivery_limit.is_some() {
         content.headers().set("x-delivery-count", Value::long(returns.into()));
     }

@@ -135,7 +135,8 @@ async fn negotiate(handshake: &mut Handshake<'_>) -> Result<Terms, Stop> {
         Some(Value::Table(all)) => all.get(name) == Some(&Value::Bool(true)),
         _ => false,
     };
-    let (knows_blocked, knows_cancel) = (knows("connection.blocked"), knows("consumer_cancel_notify"));
+    let knows_blocked = knows("connection.blocked");
+    let knows_cancel = knows("consumer_cancel_notify");
     let channel_max = if channel_max == 0 { MAX_CHANNELS } else { channel_max.min(MAX_CHANNELS) };
     let changes_consumers = properties.get("product").and_then(Value::as_str) == Some("py-amqp");
     Ok(Terms {

@@ -142,8 +142,8 @@ fn further_keys(content: &mut Content) -> Result<Vec<String>, Exception> {
 
 /// Checks the properties that mean something to the broker.
 fn prepare(channel: &Channel, content: &mut Content) -> Result<(), Exception> {
-    let (properties, refuse) =
-        (&mut content.properties, |message: String| Err(Code::PreconditionFailed.because(message)));
+    let properties = &mut content.properties;
+    let refuse = |message: String| Err(Code::PreconditionFailed.because(message));
     if let Some(text) = properties.get(EXPIRATION).filter(|text| number::<u64>(Some(text)).is_none()) {
         return refuse(format!(
             "invalid expiration '{}': expected milliseconds",
@@ -151,7 +151,8 @@ fn prepare(channel: &Channel, content: &mut Content) -> Result<(), Exception> {
         ));
     }
     if let Some(claimed) = properties.get(USER_ID) {
-        let (wire, claimed) = (&channel.session.wire, String::from_utf8_lossy(claimed));
+        let wire = &channel.session.wire;
+        let claimed = String::from_utf8_lossy(claimed);
         let caller = wire.user.caller();
         // A broker without authentication knows no users, and its clients call themselves `guest`.
         let is_unknown = caller.proof == Proof::None && !wire.gateway.shard.security().is_enforced();
@@ -177,11 +178,13 @@ pub async fn publish(
     channel: &Channel,
     Publication { mut content, is_mandatory }: Publication,
 ) -> Result<(), Exception> {
-    let (session, arrived) = (&channel.session, now());
+    let session = &channel.session;
+    let arrived = now();
     prepare(channel, &mut content)?;
     let further = further_keys(&mut content)?;
     let returnable = is_mandatory.then(|| content.clone());
-    let (exchange, key) = (content.exchange.clone(), content.key.clone());
+    let exchange = content.exchange.clone();
+    let key = content.key.clone();
     let message = content.into_message();
     session.wire.user.take(Rate::Produce, message.bytes()).await;
     session.sending.room().await;

@@ -96,9 +96,11 @@ impl Replies {
                 spawn(Rc::clone(self).read(reader)).detach();
             }
         }
-        let (name, consumer) =
-            (names::random(&format!("{REPLY_QUEUE}.{}.", self.own_partition())), consumer.to_owned());
-        let (wire, outlet, delivered) = (Rc::clone(wire), Rc::clone(outlet), Rc::clone(delivered));
+        let name = names::random(&format!("{REPLY_QUEUE}.{}.", self.own_partition()));
+        let consumer = consumer.to_owned();
+        let wire = Rc::clone(wire);
+        let outlet = Rc::clone(outlet);
+        let delivered = Rc::clone(delivered);
         let recipient =
             Recipient { wire, outlet, consumer: consumer.clone(), delivered, unread: Cell::new(0) };
         self.recipients.borrow_mut().insert(name.clone(), recipient);

@@ -108,7 +108,8 @@ pub struct Session {
 
 impl Session {
     pub fn new(wire: Rc<Wire>, terms: Terms) -> Session {
-        let (frame_max, sending) = (terms.frame_max, Sending::new(&wire.gateway));
+        let frame_max = terms.frame_max;
+        let sending = Sending::new(&wire.gateway);
         let outlet = Rc::new(Outlet {
             wire: Rc::clone(&wire),
             number: 0,
@@ -116,18 +117,17 @@ impl Session {
             is_open: true.into(),
             is_closing: Rc::default(),
         });
-        let (verdicts, exclusive_queues, consumers, is_deleting, has_deleted) = Default::default();
         Session {
             wire,
             terms,
             outlet,
             sending,
-            verdicts,
-            exclusive_queues,
-            consumers,
+            verdicts: Default::default(),
+            exclusive_queues: Default::default(),
+            consumers: Default::default(),
             may_lag: true.into(),
-            is_deleting,
-            has_deleted,
+            is_deleting: Default::default(),
+            has_deleted: Default::default(),
         }
     }
 

@@ -61,8 +61,9 @@ pub async fn run(server: Rc<Server>, wire: Rc<Wire>, mut reader: Reader, connect
     let ended = {
         let serving = pin!(async {
             let ended = {
-                let (lost, delivering, stopped) =
-                    (pin!(session.hold.lost()), pin!(delivering::run(&session)), pin!(session.hub.stopped()));
+                let lost = pin!(session.hold.lost());
+                let delivering = pin!(delivering::run(&session));
+                let stopped = pin!(session.hub.stopped());
                 first(pin!(receive(&session, &mut reader)), first(lost, first(delivering, stopped)).map(Err))
                     .await
             };
@@ -93,7 +94,9 @@ pub async fn run(server: Rc<Server>, wire: Rc<Wire>, mut reader: Reader, connect
 
 /// Takes the session, and sends the CONNACK. `None`: the client is refused.
 async fn begin(server: &Server, wire: Rc<Wire>, mut connect: Box<Connect>) -> Option<Rc<Session>> {
-    let (version, began, mut granted) = (connect.version, now(), Properties::default());
+    let version = connect.version;
+    let began = now();
+    let mut granted = Properties::default();
     let meters = server.gateway.shard.meters();
     meters.requested(Kind::Connect);
     if connect.client.is_empty() {
@@ -112,7 +115,8 @@ async fn begin(server: &Server, wire: Rc<Wire>, mut connect: Box<Connect>) -> Op
     granted.add_number(MAXIMUM_PACKET_SIZE, MAX_PACKET_BYTES as u32);
     let most_open =
         connect.properties.number(RECEIVE_MAXIMUM).map_or(MAX_OPEN, |most| MAX_OPEN.min(most as usize));
-    let (terms, mut session) = (Terms { version, most_open, most_bytes: most_bytes(&connect) }, None);
+    let terms = Terms { version, most_open, most_bytes: most_bytes(&connect) };
+    let mut session = None;
     let take = async {
         connect.will.iter().try_for_each(|will| permissions::check::<to::Produce>(&wire, &will.topic))?;
         let new = joining::prepare(
@@ -156,7 +160,8 @@ async fn end(server: &Server, session: &Session) {
 
 /// Handles packets until the client disconnects, or its connection ends.
 async fn receive(session: &Session, reader: &mut Reader) -> Result<(), Fault> {
-    let (meters, mut aliases) = (session.hub.gateway.shard.meters(), BTreeMap::new());
+    let meters = session.hub.gateway.shard.meters();
+    let mut aliases = BTreeMap::new();
     loop {
         let Some(packet) = Packet::take(&mut reader.input.bytes, session.terms.version, MAX_PACKET_BYTES)?
         else {

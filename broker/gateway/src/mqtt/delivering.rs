@@ -68,7 +68,8 @@ type Unsent = Vec<(BytesMut, Bytes)>;
 
 /// Sends what the client can take now. Also returns whether there may be more.
 fn send_some(session: &Session, last_id: &mut u16) -> Result<(Unsent, bool), Fault> {
-    let (wire, mut unsent) = (&session.wire, Vec::new());
+    let wire = &session.wire;
+    let mut unsent = Vec::new();
     for _ in 0..4 * MAX_OPEN {
         if wire.outbox.is_full() || wire.user.is_paused(Rate::Consume) || unsent.len() >= MAX_OPEN {
             break;
@@ -82,9 +83,10 @@ fn send_some(session: &Session, last_id: &mut u16) -> Result<(Unsent, bool), Fau
         let must_be_stored = pending.qos == 2 && pending.sent_as.is_none() && session.is_persistent();
         let Some((head, payload)) = open(session, pending, last_id)? else { continue };
         wire.user.charge(Rate::Consume, head.len() + payload.len());
-        match must_be_stored || !unsent.is_empty() {
-            true => unsent.push((head, payload)),
-            false => wire.send_with(|to| to.extend_from_slice(&head), &payload),
+        if must_be_stored || !unsent.is_empty() {
+            unsent.push((head, payload))
+        } else {
+            wire.send_with(|to| to.extend_from_slice(&head), &payload)
         }
     }
     Ok((unsent, true))
@@ -101,10 +103,8 @@ fn next(session: &Session) -> Next {
     while let Some(search) = searches.first_mut().filter(|_| session.inbox.resumed.borrow().is_none()) {
         match session.hub.retained.find(&search.filter, search.after.as_deref()) {
             Found::Message(message) => {
-                let (qos, subscription_ids) = (
-                    search.subscription.qos().min(message.qos),
-                    search.subscription.id.into_iter().collect(),
-                );
+                let qos = search.subscription.qos().min(message.qos);
+                let subscription_ids = search.subscription.id.into_iter().collect();
                 if qos > 0 && !has_room {
                     return Next::Nothing;
                 }

@@ -69,8 +69,8 @@ pub struct Will {
 
 impl Will {
     pub fn new(mut publish: Publish) -> Will {
-        let (delay_seconds, mut packet) =
-            (publish.properties.take_number(WILL_DELAY).unwrap_or(0), BytesMut::new());
+        let delay_seconds = publish.properties.take_number(WILL_DELAY).unwrap_or(0);
+        let mut packet = BytesMut::new();
         Packet::Publish(Publish { id: 1, ..publish }).write(&mut packet, Version::V5);
         Will { delay_seconds, packet: BASE64_STANDARD.encode(packet) }
     }
@@ -169,7 +169,8 @@ mod tests {
             received: vec![9],
             ..State::default()
         };
-        let (user, run) = ("bob".to_owned(), Run { node: 1, start: 2 });
+        let user = "bob".to_owned();
+        let run = Run { node: 1, start: 2 };
         let entry = Entry {
             epoch: Some(3),
             user,

@@ -174,7 +174,10 @@ impl Feed {
         inbox: &Inbox,
         subscriptions: impl Iterator<Item = &'a Subscription>,
     ) -> Option<Pending> {
-        let (own, mut qos, mut retain, mut subscription_ids) = (&self.lanes[lane], None, false, Vec::new());
+        let own = &self.lanes[lane];
+        let mut qos = None;
+        let mut retain = false;
+        let mut subscription_ids = Vec::new();
         for subscription in subscriptions {
             let is_local = subscription.is_no_local() && message.publisher == *inbox.client;
             if !is_local && own.offset_in(&subscription.since).is_none_or(|since| since <= offset) {
@@ -183,7 +186,8 @@ impl Feed {
                 subscription_ids.extend(subscription.id);
             }
         }
-        let (qos, source) = (qos?, Source::Log(own.log.topic_id, own.log.partition, offset));
+        let qos = qos?;
+        let source = Source::Log(own.log.topic_id, own.log.partition, offset);
         let sent_as = match &*inbox.resumed.borrow() {
             Some(resumed) if qos == 0 && offset < resumed.returned_at[lane] => return None,
             Some(resumed) if offset < resumed.next[lane] => Some(*resumed.open.get(&source)?),

@@ -73,17 +73,16 @@ impl Hub {
         }
         try_join_all(logs.iter().map(async |log| log.end(gateway).await.map(|end| log.next.set(end))))
             .await?;
-        let (feed, (rounds, round_ended, tasks, has_stopped)) =
-            (Feed::new(gateway, logs), Default::default());
+        let feed = Feed::new(gateway, logs);
         let hub = Rc::new(Hub {
             gateway: Rc::clone(gateway),
             sessions,
             retained,
             feed,
-            rounds,
-            round_ended,
-            tasks,
-            has_stopped,
+            rounds: Default::default(),
+            round_ended: Default::default(),
+            tasks: Default::default(),
+            has_stopped: Default::default(),
         });
         hub.run(async |hub| {
             hub.sessions.log.follow(&hub.gateway, |record| _ = hub.sessions.apply(record)).await

@@ -65,9 +65,16 @@ pub struct Inbox {
 
 impl Inbox {
     pub fn new(number: u64, client: Rc<str>, lanes: usize) -> Rc<Inbox> {
-        let (places, (resumed, messages, bytes, changed)) =
-            (vec![Cell::new(Place::Live); lanes].into(), Default::default());
-        Rc::new(Inbox { number, client, places, resumed, messages, bytes, changed })
+        let places = vec![Cell::new(Place::Live); lanes].into();
+        Rc::new(Inbox {
+            number,
+            client,
+            places,
+            resumed: Default::default(),
+            messages: Default::default(),
+            bytes: Default::default(),
+            changed: Default::default(),
+        })
     }
 
     pub fn is_full(&self) -> bool {

@@ -33,7 +33,8 @@ pub fn prepare(
     expiry_seconds: u32,
 ) -> Rc<Session> {
     let hold = hub.sessions.hold(client, wire.user.connection);
-    let (user, run) = (wire.user.caller().principal.user.clone(), Run::own(&hub.gateway.shard));
+    let user = wire.user.caller().principal.user.clone();
+    let run = Run::own(&hub.gateway.shard);
     let entry = RefCell::new(Entry {
         epoch: None,
         user,
@@ -43,11 +44,8 @@ pub fn prepare(
         will: None,
         state: None,
     });
-    let (inbox, sending) = (
-        Inbox::new(hold.connection, Rc::clone(&hold.client), hub.feed.lanes.len()),
-        Sending::new(&hub.gateway),
-    );
-    let (subscriptions, searches, open, in_flight, received, is_paused, has_moved) = Default::default();
+    let inbox = Inbox::new(hold.connection, Rc::clone(&hold.client), hub.feed.lanes.len());
+    let sending = Sending::new(&hub.gateway);
     Rc::new(Session {
         hub,
         wire,
@@ -55,14 +53,14 @@ pub fn prepare(
         hold,
         inbox,
         entry,
-        subscriptions,
-        searches,
-        open,
-        in_flight,
-        received,
+        subscriptions: Default::default(),
+        searches: Default::default(),
+        open: Default::default(),
+        in_flight: Default::default(),
+        received: Default::default(),
         sending,
-        is_paused,
-        has_moved,
+        is_paused: Default::default(),
+        has_moved: Default::default(),
     })
 }
 
@@ -91,7 +89,8 @@ fn earlier(session: &Session) -> Result<Vec<Known>, Fault> {
 /// Takes the session. Returns whether an earlier one goes on.
 pub async fn take(session: &Rc<Session>, is_clean: bool, will: Option<Will>) -> Result<bool, Fault> {
     let Session { hub, hold, .. } = &**session;
-    let (gateway, sessions) = (&hub.gateway, &hub.sessions);
+    let gateway = &hub.gateway;
+    let sessions = &hub.sessions;
     if earlier(session)?.is_empty() && sessions.is_full() {
         return Err(Reason::QuotaExceeded.because("the cluster has no room for another session"));
     }

@@ -70,7 +70,8 @@ async fn start(server: &Server) -> Rc<Hub> {
 }
 
 async fn store_progress(server: &Server, hub: &Hub) {
-    let (run, mark) = (Run::own(&hub.gateway.shard), hub.feed.positions(hub.feed.live()));
+    let run = Run::own(&hub.gateway.shard);
+    let mark = hub.feed.positions(hub.feed.live());
     let is_due = |one: &&Rc<Session>| {
         one.is_persistent() && one.entry.borrow().state.is_some() && (one.has_moved.get() || !one.is_idle())
     };
@@ -115,8 +116,10 @@ async fn store_progress(server: &Server, hub: &Hub) {
 /// Ends sessions. Each node ends the entries that its own closed connections have left. One node ends all
 /// others.
 async fn end_sessions(hub: &Hub) {
-    let (shard, sessions) = (&hub.gateway.shard, &hub.sessions);
-    let (own, does_maintenance) = (Run::own(shard), gateways::does_maintenance(shard, &[MQTT.name]));
+    let shard = &hub.gateway.shard;
+    let sessions = &hub.sessions;
+    let own = Run::own(shard);
+    let does_maintenance = gateways::does_maintenance(shard, &[MQTT.name]);
     let is_orphan = |known: &Known| match known.entry.run == own {
         _ if known.entry.left_ms.is_some() => false,
         true => !sessions.is_held(known.connection),
@@ -130,7 +133,9 @@ async fn end_sessions(hub: &Hub) {
             None => is_orphan(&all[at]) || does_maintenance && (entry.has_expired() || has_due_will),
         }
     };
-    let (mut due, mut runs, mut shared) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    let mut due = Vec::new();
+    let mut runs = BTreeSet::new();
+    let mut shared = BTreeSet::new();
     sessions.visit(|client, all| {
         due.extend((0..all.len()).any(|at| is_due(all, at)).then(|| Rc::clone(client)));
         runs.extend(all.iter().filter(|known| known.entry.left_ms.is_none()).map(|known| known.entry.run));
@@ -160,8 +165,8 @@ async fn end_sessions(hub: &Hub) {
 
 /// Marks an entry as left, or publishes its will if that is due, or removes it.
 async fn end(hub: &Hub, client: &str, known: &Known, is_replaced: bool) -> Result<(), Refusal> {
-    let (left_ms, state) =
-        (known.entry.left_ms.or(Some(wall_clock_ms())), hub.sessions.state_of(&known.entry));
+    let left_ms = known.entry.left_ms.or(Some(wall_clock_ms()));
+    let state = hub.sessions.state_of(&known.entry);
     let mut entry = Entry { left_ms, state, ..Entry::clone(&known.entry) };
     // The write that marks the entry as left shows whether a later connection has come. That connection
     // publishes the will.

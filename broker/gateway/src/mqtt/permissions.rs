@@ -13,11 +13,9 @@ pub fn may<A: Action>(wire: &Wire, topic: &str) -> bool {
 
 /// Checks what a client has asked for. A refusal gets an audit record.
 pub fn check<A: Action>(wire: &Wire, topic: &str) -> Result<(), Fault> {
-    match may::<A>(wire, topic) {
-        true => Ok(()),
-        false => wire
-            .user
-            .check::<A>((MQTT_PREFIX, topic))
-            .map_err(|refusal| Reason::NotAuthorized.because(refusal)),
+    if may::<A>(wire, topic) {
+        Ok(())
+    } else {
+        wire.user.check::<A>((MQTT_PREFIX, topic)).map_err(|refusal| Reason::NotAuthorized.because(refusal))
     }
 }

@@ -16,9 +16,10 @@ use crate::user::Rate;
 /// Checks the topics of a message or a will.
 pub fn check_topics(publish: &Publish) -> Result<(), Fault> {
     let is_for_responses = |value: &Value| matches!(value, Value::Text(topic) if is_topic(topic));
-    match is_topic(&publish.topic) && publish.properties.get(RESPONSE_TOPIC).is_none_or(is_for_responses) {
-        true => Ok(()),
-        false => Err(Reason::TopicNameInvalid.because("the topic of a message is empty, or has `+` or `#`")),
+    if is_topic(&publish.topic) && publish.properties.get(RESPONSE_TOPIC).is_none_or(is_for_responses) {
+        Ok(())
+    } else {
+        Err(Reason::TopicNameInvalid.because("the topic of a message is empty, or has `+` or `#`"))
     }
 }
 
@@ -52,7 +53,9 @@ pub async fn publish(
     if publish.properties.get(SUBSCRIPTION_ID).is_some() {
         return Err(Reason::ProtocolError.because("a client's message has a subscription identifier"));
     }
-    let (id, qos, arrived) = (publish.id, publish.qos, now());
+    let id = publish.id;
+    let qos = publish.qos;
+    let arrived = now();
     let is_repeated = qos == 2 && session.received.borrow().contains_key(&id);
     let code = match if is_repeated { Ok(()) } else { send(session, publish).await } {
         Ok(()) => 0,
@@ -120,7 +123,8 @@ pub async fn answer(session: &Session) -> Fault {
 
 /// Sends all answers that are due. The answers for QoS 2 wait for one write of the session.
 async fn answer_all(session: &Session, first: (Due, Result<(), Refusal>)) -> Result<(), Fault> {
-    let (mut all, mut ended) = (Vec::new(), Ok(()));
+    let mut all = Vec::new();
+    let mut ended = Ok(());
     for (mut due, stored) in std::iter::successors(Some(first), |_| session.sending.next().now_or_never()) {
         let mut received = session.received.borrow_mut();
         match stored {

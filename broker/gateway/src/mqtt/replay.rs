@@ -27,7 +27,8 @@ struct Chunk {
 
 /// Serves the clients that wait in a lane, forever.
 pub async fn run(gateway: &Gateway, feed: &Feed, number: usize) {
-    let (lane, mut chunk) = (&feed.lanes[number], Chunk::default());
+    let lane = &feed.lanes[number];
+    let mut chunk = Chunk::default();
     loop {
         let next = {
             // The offsets take turns, so that a long replay holds up no short one.
@@ -64,7 +65,8 @@ impl Chunk {
         };
         // If retention has removed all records, none comes.
         let first = timeout(REPLAY_KEPT_FOR, reader.batches().next()).await;
-        let (mut next, mut bytes) = (first.unwrap_or_default(), 0);
+        let mut next = first.unwrap_or_default();
+        let mut bytes = 0;
         self.offsets = from..reader.position(log.partition).filter(|_| next.is_none()).unwrap_or(from);
         while let Some(batch) = next {
             match batch {

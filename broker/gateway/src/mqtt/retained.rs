@@ -77,7 +77,8 @@ impl Retained {
     /// The first message for a filter, after the topic `after` if there is one.
     pub fn find(&self, filter: &str, after: Option<&str>) -> Found {
         // `a/#` also matches `a`.
-        let (all, first) = (self.by_topic.borrow(), fixed_beginning(filter).trim_end_matches('/'));
+        let all = self.by_topic.borrow();
+        let first = fixed_beginning(filter).trim_end_matches('/');
         let later =
             all.range::<str, _>((after.map_or(Bound::Included(first), Bound::Excluded), Bound::Unbounded));
         for (count, (topic, message)) in later.take_while(|(topic, _)| topic.starts_with(first)).enumerate() {

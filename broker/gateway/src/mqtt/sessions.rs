@@ -86,8 +86,13 @@ pub fn unavailable(refusal: Refusal) -> Fault {
 
 impl Sessions {
     pub fn new(log: Log) -> Sessions {
-        let (entries, marks, holds, bytes) = Default::default();
-        Sessions { log, entries, marks, holds, bytes }
+        Sessions {
+            log,
+            entries: Default::default(),
+            marks: Default::default(),
+            holds: Default::default(),
+            bytes: Default::default(),
+        }
     }
 
     /// Applies a record to the table. A record that this version cannot read stays in the topic, and has no
@@ -95,8 +100,8 @@ impl Sessions {
     pub fn apply(&self, record: &ConsumedRecord) -> Option<()> {
         let key = str::from_utf8(record.key.as_ref()?).ok()?;
         if let Some((node, start)) = key.strip_prefix(MARK).and_then(|rest| rest.split_once(':')) {
-            let (run, mut marks) =
-                (Run { node: node.parse().ok()?, start: start.parse().ok()? }, self.marks.borrow_mut());
+            let run = Run { node: node.parse().ok()?, start: start.parse().ok()? };
+            let mut marks = self.marks.borrow_mut();
             return match &record.value {
                 Some(text) => marks.insert(run, serde_json::from_slice(text).ok()?).map(drop),
                 None => marks.remove(&run).map(drop),
@@ -117,7 +122,8 @@ impl Sessions {
     }
 
     fn replace(&self, client: &str, connection: u64, new: Option<Known>) {
-        let (mut entries, holds) = (self.entries.borrow_mut(), self.holds.borrow());
+        let mut entries = self.entries.borrow_mut();
+        let holds = self.holds.borrow();
         let (client, mut all) =
             entries.remove_entry(client).unwrap_or_else(|| (client.into(), Vec::with_capacity(1)));
         all.extract_if(.., |known| known.connection == connection)
@@ -198,8 +204,14 @@ impl Sessions {
 
     /// Watches the entries of a connection of this node, until [`Sessions::release`].
     pub fn hold(&self, client: &str, connection: u64) -> Rc<Hold> {
-        let (epoch, has_written, is_lost, lost) = Default::default();
-        let hold = Rc::new(Hold { client: client.into(), connection, epoch, has_written, is_lost, lost });
+        let hold = Rc::new(Hold {
+            client: client.into(),
+            connection,
+            epoch: Default::default(),
+            has_written: Default::default(),
+            is_lost: Default::default(),
+            lost: Default::default(),
+        });
         self.holds.borrow_mut().insert(connection, Rc::clone(&hold));
         hold
     }

@@ -58,7 +58,8 @@ struct Member {
 
 impl Member {
     async fn join(&self) -> Result<Queue, Fault> {
-        let (gateway, failed) = (&self.hub.gateway, |error: AdminError| Reason::Unspecified.because(error));
+        let gateway = &self.hub.gateway;
+        let failed = |error: AdminError| Reason::Unspecified.because(error);
         let client = gateway.client().await.map_err(unavailable)?;
         if gateway.shard.groups().borrow().get(&self.group).is_none() {
             // A message must not die because its clients have lost their connections.
@@ -93,10 +94,8 @@ impl Member {
                 continue;
             };
             let message = Rc::new(Message::of(&record, topic));
-            let (qos, retain) = (
-                self.subscription.qos().min(message.qos),
-                self.subscription.keeps_retain() && message.retain,
-            );
+            let qos = self.subscription.qos().min(message.qos);
+            let retain = self.subscription.keeps_retain() && message.retain;
             let subscription_ids = self.subscription.id.into_iter().collect();
             self.inbox.push(Pending {
                 message,

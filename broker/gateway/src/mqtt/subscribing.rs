@@ -30,7 +30,9 @@ pub async fn subscribe(
     session.sending.drained().await;
     hub.catch_up().await;
     session.is_paused.set(true);
-    let (mut codes, mut searches, mut shared) = (Vec::new(), Vec::new(), Vec::new());
+    let mut codes = Vec::new();
+    let mut searches = Vec::new();
+    let mut shared = Vec::new();
     for (filter, options) in filters {
         let mut subscription = Subscription { options, id: subscription_id, since: Positions::new() };
         if shares::parts_of(&filter).is_some() && subscription.is_no_local() {
@@ -125,9 +127,10 @@ fn check(session: &Session, whole: &str) -> Result<(), Fault> {
     let is_full = all.len() >= MAX_FILTERS
         || whole != filter && shared() >= MAX_SHARES
         || session.hub.sessions.is_full();
-    match is_full && !all.contains_key(whole) {
-        true => Err(Reason::QuotaExceeded.because(format!("a session has at most {MAX_FILTERS} filters and {MAX_SHARES} shared ones, if the cluster has room for them"))),
-        false => Ok(()),
+    if is_full && !all.contains_key(whole) {
+        Err(Reason::QuotaExceeded.because(format!("a session has at most {MAX_FILTERS} filters and {MAX_SHARES} shared ones, if the cluster has room for them")))
+    } else {
+        Ok(())
     }
 }
 

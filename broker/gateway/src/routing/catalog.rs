@@ -164,7 +164,8 @@ impl Catalog {
     /// The changes that remove these bindings, and each auto-delete exchange that loses its last one.
     pub(super) fn removals(&self, is_meant: impl Fn(&Binding) -> bool) -> Entries {
         let mut open = Vec::from_iter(self.bindings().filter(|binding| is_meant(binding)));
-        let (mut keys, mut lost) = (BTreeSet::new(), BTreeMap::<&str, usize>::new());
+        let mut keys = BTreeSet::new();
+        let mut lost = BTreeMap::<&str, usize>::new();
         while let Some(binding) = open.pop() {
             let from = &binding.from;
             if !keys.insert(binding.entry_key())

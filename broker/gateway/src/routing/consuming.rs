@@ -121,12 +121,17 @@ impl Consumer {
         let steering = Steering { role, has_priorities: queue.options.max_priority > 0 };
         let started =
             Steered::start(gateway.client().await?.queue(&queue.topic, &queue.topic), steering).await;
-        let (prefetch, is_paused) = Default::default();
         let worker = match started {
             Ok(worker) => worker,
             Err(error) => return Err(refusal_of(wire, &queue, error.into()).await),
         };
-        let consumer = Consumer { wire: Rc::clone(wire), queue, worker, prefetch, is_paused };
+        let consumer = Consumer {
+            wire: Rc::clone(wire),
+            queue,
+            worker,
+            prefetch: Default::default(),
+            is_paused: Default::default(),
+        };
         consumer.within_time(consumer.worker.joined()).await?;
         if role != Role::Guest {
             consumer.mark_used().await?;
@@ -229,7 +234,8 @@ impl Consumer {
     /// Turns a job into a message for the client. Returns `None` if the message has expired: the leader
     /// checks only the oldest one.
     fn hand_out(&self, mut job: Job) -> Result<Option<(ConsumedRecord, Unacknowledged)>, Refusal> {
-        let (Wire { gateway, user, .. }, queue) = (&*self.wire, &self.queue);
+        let Wire { gateway, user, .. } = &*self.wire;
+        let queue = &self.queue;
         if let Err(refusal) = user.check_reader(queue) {
             job.give_back();
             return Err(refusal);
@@ -256,7 +262,8 @@ impl Consumer {
 
     /// Ends the consumer. An auto-delete queue is deleted with its last consumer.
     pub async fn leave(&self) {
-        let (gateway, queue) = (&self.wire.gateway, &self.queue);
+        let gateway = &self.wire.gateway;
+        let queue = &self.queue;
         self.worker.retire().await;
         if queue.options.auto_delete
             && gateway.has_queue(queue)
@@ -269,7 +276,8 @@ impl Consumer {
 }
 
 async fn refusal_of(wire: &Wire, queue: &Queue, error: QueueError) -> Refusal {
-    let (name, vhost) = (queue.local_name(), &queue.vhost);
+    let name = queue.local_name();
+    let vhost = &queue.vhost;
     catch_up(&wire.gateway.shard).await;
     match error {
         _ if !wire.gateway.has_queue(queue) => {

@@ -96,7 +96,8 @@ impl RoutingContext<'_> {
         if only_if_unused && gateway.catalog().bindings_from(&full).next().is_some() {
             return Err(Cause::Conflict.because(format!("exchange '{name}' in vhost '{vhost}' in use")));
         }
-        let (key, destination) = (format!("{EXCHANGE}{full}"), Destination::Exchange(full.clone()));
+        let key = format!("{EXCHANGE}{full}");
+        let destination = Destination::Exchange(full.clone());
         let bindings =
             || gateway.catalog().removals(|binding| binding.from == full || binding.to == destination);
         if gateway.catalog().exchange(vhost, &full)?.is_none() {

@@ -22,8 +22,8 @@ fn as_text(arguments: Vec<(&str, String)>, usual: Vec<(&str, String)>) -> String
 
 pub fn extend(gateway: &Gateway, caller: &Caller, listing: &mut Listing) {
     let sees = |topic: &str| may::<to::DescribeTopic>(&gateway.shard, caller, topic);
-    let (sees_exchange, catalog) =
-        (|name: &str| sees(&format!("{EXCHANGE_PREFIX}{name}")), gateway.catalog());
+    let sees_exchange = |name: &str| sees(&format!("{EXCHANGE_PREFIX}{name}"));
+    let catalog = gateway.catalog();
     for (name, exchange) in catalog.exchanges().iter().filter(|(name, _)| sees_exchange(name)) {
         let options = as_text(
             exchange.arguments(),
@@ -53,8 +53,9 @@ pub fn extend(gateway: &Gateway, caller: &Caller, listing: &mut Listing) {
                 .arguments
                 .iter()
                 .map(|(name, value)| (name.as_str(), value.clone().unwrap_or("*".to_owned())));
-            let (exchange, key, arguments) =
-                (binding.from.clone(), binding.key.clone(), as_text(arguments.collect(), Vec::new()));
+            let exchange = binding.from.clone();
+            let key = binding.key.clone();
+            let arguments = as_text(arguments.collect(), Vec::new());
             listing.bindings.push(Bound { exchange, key, arguments, destination, topic });
         }
     }

@@ -223,7 +223,8 @@ impl RoutingContext<'_> {
     }
 
     fn locked(self, queue: &Queue) -> Refusal {
-        let (name, vhost) = (queue.local_name(), self.vhost);
+        let name = queue.local_name();
+        let vhost = self.vhost;
         Cause::Locked
             .because(format!("cannot obtain exclusive access to locked queue '{name}' in vhost '{vhost}'"))
     }
@@ -282,8 +283,8 @@ impl RoutingContext<'_> {
         let full = self.full(&if name.is_empty() { names::random("amq.gen-") } else { name.to_owned() })?;
         let owner =
             is_exclusive.then(|| Owner { run: Run::own(&gateway.shard), connection: user.connection });
-        let (topic, options) =
-            (topic_of(&full), Options { durable: options.durable && !is_exclusive, ..options });
+        let topic = topic_of(&full);
+        let options = Options { durable: options.durable && !is_exclusive, ..options };
         let new = Queue {
             name: full,
             topic,

@@ -176,7 +176,8 @@ impl Decoder {
 }
 
 fn unescaped(text: &str, escapes: &[(char, char)]) -> Result<String, String> {
-    let (mut letters, mut plain) = (text.chars(), String::with_capacity(text.len()));
+    let mut letters = text.chars();
+    let mut plain = String::with_capacity(text.len());
     while let Some(letter) = letters.next() {
         plain.push(if letter == '\\' && !escapes.is_empty() {
             let next = letters.next();
@@ -203,7 +204,9 @@ mod tests {
         b"\n\r\nSEND\r\na\\c:1\\n\\\\\r\na\\c:2\r\ncontent-length:3\r\n\r\nx\0y\0\nACK\nid:\n\n\0";
 
     fn frames(bytes: &[u8], step: usize, version: Version) -> Result<Vec<Frame>, String> {
-        let (mut decoder, mut input, mut all) = (Decoder::default(), BytesMut::new(), Vec::new());
+        let mut decoder = Decoder::default();
+        let mut input = BytesMut::new();
+        let mut all = Vec::new();
         for part in bytes.chunks(step) {
             input.extend_from_slice(part);
             while let Some(frame) = decoder.take(&mut input, version)? {

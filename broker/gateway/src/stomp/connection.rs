@@ -42,17 +42,17 @@ struct Connection {
 /// that is zero.
 pub async fn run(session: Session, mut reader: Reader, heartbeat: Duration) {
     let session = Rc::new(session);
-    let (subscriptions, ids, last_number, reply_queues, transactions, transaction_bytes) = Default::default();
     let mut connection = Connection {
         session: Rc::clone(&session),
-        subscriptions,
-        ids,
-        last_number,
-        reply_queues,
-        transactions,
-        transaction_bytes,
+        subscriptions: Default::default(),
+        ids: Default::default(),
+        last_number: Default::default(),
+        reply_queues: Default::default(),
+        transactions: Default::default(),
+        transaction_bytes: Default::default(),
     };
-    let (beating, confirming) = (Rc::clone(&session), Rc::clone(&session));
+    let beating = Rc::clone(&session);
+    let confirming = Rc::clone(&session);
     let _heartbeats = spawn(async move {
         while !heartbeat.is_zero() {
             sleep(heartbeat).await;
@@ -83,12 +83,14 @@ fn required<'a>(frame: &'a Frame, names: &[&str]) -> Result<&'a str, Refusal> {
 impl Connection {
     /// Handles frames until the connection ends. Returns the receipt that its DISCONNECT wants.
     async fn receive(&mut self, reader: &mut Reader) -> Option<String> {
-        let (session, mut decoder) = (Rc::clone(&self.session), Decoder::default());
+        let session = Rc::clone(&self.session);
+        let mut decoder = Decoder::default();
         let meters = session.wire.gateway.shard.meters();
         loop {
             // The client must not go on after a message that was not stored.
             let frame = session.unless_failed(next_frame(&session, reader, &mut decoder)).await??;
-            let (receipt, arrived) = (frame.get("receipt").map(str::to_owned), now());
+            let receipt = frame.get("receipt").map(str::to_owned);
+            let arrived = now();
             let Some(command) = Command::of(&frame) else {
                 let command = &frame.command[..frame.command.floor_char_boundary(20)];
                 session.fail(
@@ -236,7 +238,8 @@ impl Connection {
     }
 
     async fn send(&mut self, mut frame: Frame) -> Result<(), Refusal> {
-        let (session, destination) = (Rc::clone(&self.session), Destination::of(&frame)?);
+        let session = Rc::clone(&self.session);
+        let destination = Destination::of(&frame)?;
         if let Some(own) = frame.get("reply-to").filter(|to| to.starts_with(TEMP_QUEUE)).map(str::to_owned) {
             if !self.reply_queues.contains_key(&own) {
                 let queue = self.subscribe(&own, &frame, true).await?;

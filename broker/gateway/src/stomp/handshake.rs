@@ -28,8 +28,8 @@ pub fn accept<'a>(
     caller: Caller,
 ) -> LocalBoxFuture<'a, Option<Accepted>> {
     Box::pin(async move {
-        let (mut handshake, mut decoder) =
-            (Handshake::new(stream, security, cores, caller), Decoder::default());
+        let mut handshake = Handshake::new(stream, security, cores, caller);
+        let mut decoder = Decoder::default();
         handshake.accept_websocket(&["v12.stomp", "v11.stomp", "v10.stomp"]).await?;
         let first = loop {
             match decoder.take(&mut handshake.input.bytes, Version::V1_0).transpose() {

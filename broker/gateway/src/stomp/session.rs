@@ -77,7 +77,8 @@ pub struct Session {
 
 /// An ERROR. Its header has the whole reason, because many libraries show only that.
 pub fn error_frame(refusal: &Refusal, receipt: Option<&str>) -> Frame {
-    let (line, length) = (refusal.message.replace(['\n', '\r'], " "), refusal.message.len().to_string());
+    let line = refusal.message.replace(['\n', '\r'], " ");
+    let length = refusal.message.len().to_string();
     let headers = [("message", line.as_str()), ("content-type", "text/plain"), ("content-length", &length)];
     let frame = Frame::new("ERROR", headers.into_iter().chain(receipt.map(|id| ("receipt-id", id))));
     Frame { body: refusal.message.clone().into(), ..frame }
@@ -85,9 +86,18 @@ pub fn error_frame(refusal: &Refusal, receipt: Option<&str>) -> Frame {
 
 impl Session {
     pub fn new(wire: Rc<Wire>, version: Version, vhost: Vhost) -> Session {
-        let (sending, (verdicts, own_queues, error, failed)) =
-            (Sending::new(&wire.gateway), Default::default());
-        Session { wire, version, vhost, sending, verdicts, own_queues, may_lag: true.into(), error, failed }
+        let sending = Sending::new(&wire.gateway);
+        Session {
+            wire,
+            version,
+            vhost,
+            sending,
+            verdicts: Default::default(),
+            own_queues: Default::default(),
+            may_lag: true.into(),
+            error: Default::default(),
+            failed: Default::default(),
+        }
     }
 
     pub fn routing(&self) -> RoutingContext<'_> {

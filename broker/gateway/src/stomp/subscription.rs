@@ -65,8 +65,10 @@ impl Subscription {
         frame: &Frame,
         reply_queue: Option<Rc<Queue>>,
     ) -> Result<Rc<Subscription>, Refusal> {
-        let (routing, (mode, prefetch)) = (session.routing(), terms(frame)?);
-        let (mut topic, mut binding) = (None, None);
+        let routing = session.routing();
+        let (mode, prefetch) = terms(frame)?;
+        let mut topic = None;
+        let mut binding = None;
         let queue = match reply_queue {
             Some(queue) => Some(queue),
             None => match Destination::of(frame)? {
@@ -106,9 +108,9 @@ impl Subscription {
             Some(queue) => Some(join(queue).await.inspect(|consumer| consumer.set_prefetch(prefetch))?),
             None => None,
         };
-        let (destination, (sent, unacknowledged, task)) =
-            (frame.get("destination").unwrap_or_default().to_owned(), Default::default());
-        let (session, id) = (Rc::clone(session), id.to_owned());
+        let destination = frame.get("destination").unwrap_or_default().to_owned();
+        let session = Rc::clone(session);
+        let id = id.to_owned();
         let this = Rc::new(Subscription {
             session,
             number,
@@ -117,9 +119,9 @@ impl Subscription {
             mode,
             consumer,
             exchange: binding.map(|binding| binding.from),
-            sent,
-            unacknowledged,
-            task,
+            sent: Default::default(),
+            unacknowledged: Default::default(),
+            task: Default::default(),
         });
         this.task.set(Some(spawn(Rc::clone(&this).deliver(topic))));
         Ok(this)

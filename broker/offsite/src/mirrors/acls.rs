@@ -29,7 +29,8 @@ pub fn prefix(mirror: &str) -> String {
 
 /// Makes the ACLs here like those of the source.
 pub async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
-    let (shard, prefix) = (&run.shard, prefix(&run.mirror.name));
+    let shard = &run.shard;
+    let prefix = prefix(&run.mirror.name);
     if !run.mirror.spec.copies_acls || !shard.security().is_enforced() {
         return Ok(());
     }
@@ -78,7 +79,8 @@ pub async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
 
 /// The keys of those ACLs of the source that this cluster is to have.
 fn wanted(run: &Run, found: &DescribeAclsResponse) -> Result<BTreeSet<String>, String> {
-    let (topics, groups) = (run.topics(), pattern(&run.mirror.spec.groups)?);
+    let topics = run.topics();
+    let groups = pattern(&run.mirror.spec.groups)?;
     let names = BTreeSet::from_iter(topics.iter().map(|topic| topic.name.as_str()));
     let is_wanted = |rule: &Rule| match rule.resource {
         ResourceKind::Topic if rule.name == "*" => !names.is_empty(),
@@ -108,13 +110,13 @@ fn wanted(run: &Run, found: &DescribeAclsResponse) -> Result<BTreeSet<String>, S
         .map(|rule| Key::Rule(rule).remove().0);
     let keys = BTreeSet::from_iter(keys.filter(|key| Key::read(key).is_ok()));
     let sizes = || keys.iter().map(String::len);
-    match sizes().sum::<usize>() > MAX_MIRRORED_ACL_BYTES
-        || sizes().any(|bytes| bytes > MAX_ACCESS_ENTRY_BYTES)
+    if sizes().sum::<usize>() > MAX_MIRRORED_ACL_BYTES || sizes().any(|bytes| bytes > MAX_ACCESS_ENTRY_BYTES)
     {
-        true => Err(format!(
+        Err(format!(
             "they are too long, or more than {} KiB; use --acls off, and `ringlog apply`",
             MAX_MIRRORED_ACL_BYTES >> 10
-        )),
-        false => Ok(keys),
+        ))
+    } else {
+        Ok(keys)
     }
 }

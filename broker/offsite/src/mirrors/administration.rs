@@ -44,10 +44,11 @@ pub async fn describe(
     if mirrors.is_empty() {
         return Ok(Vec::new());
     }
-    let (reports, may_see) =
-        (Reports::collect(shard).await, |topic: &str| may::<to::DescribeTopic>(shard, caller, topic));
+    let reports = Reports::collect(shard).await;
+    let may_see = |topic: &str| may::<to::DescribeTopic>(shard, caller, topic);
     let describe = |mirror: &Mirror| {
-        let (reported, table) = (reports.partitions(mirror), shard.topics().borrow());
+        let reported = reports.partitions(mirror);
+        let table = shard.topics().borrow();
         let topic = |topic: &Topic| MirroredTopic {
             name: topic.name.clone(),
             partitions: (0..topic.partitions)

@@ -169,7 +169,8 @@ impl Copy {
 
     async fn read_tail(&self) -> Result<Tail, ReadError> {
         let log = &self.importer.log;
-        let (start, end) = (log.start_offset(), log.log_end());
+        let start = log.start_offset();
+        let end = log.log_end();
         let headers = async |from, bytes| {
             let read = if from >= start && from < end {
                 log.read_for_replica(from, bytes).await?.batches
@@ -222,7 +223,8 @@ impl Copy {
 
     /// Whether the records of the source before this offset are on the disks of all in-sync replicas.
     pub fn has_up_to(&self, end: i64) -> bool {
-        let (state, Importer { shard, log, .. }) = (self.state.borrow(), &self.importer);
+        let state = self.state.borrow();
+        let Importer { shard, log, .. } = &self.importer;
         state.is_compared && !state.is_stopped && shard.committed(log).durable_end >= end
     }
 
@@ -337,8 +339,10 @@ impl Copy {
 
     /// The start offset of the source, if the start of this log must still move there.
     pub fn due_start(&self) -> Option<i64> {
-        let (state, log) = (self.state.borrow(), &self.importer.log);
-        let (Tail { lead_in, first_end, .. }, (source, _)) = (state.tail?, state.source?);
+        let state = self.state.borrow();
+        let log = &self.importer.log;
+        let Tail { lead_in, first_end, .. } = state.tail?;
+        let (source, _) = state.source?;
         let start = if source < first_end { source } else { lead_in?.min(source) };
         // The start of a schedule log moves with the progress of its schedule.
         let may_move = log.start_offset() == 0 && log.id().is_records();
@@ -351,7 +355,8 @@ impl Copy {
     }
 
     pub fn progress(&self) -> PartitionProgress {
-        let (state, log) = (self.state.borrow(), &self.importer.log);
+        let state = self.state.borrow();
+        let log = &self.importer.log;
         let lag = state.complete_at.map_or(Duration::ZERO, |at| now() - at);
         let is_quiet =
             state.quiet.is_some_and(|(first, last)| last.saturating_since(first) >= SOURCE_QUIET_FOR);

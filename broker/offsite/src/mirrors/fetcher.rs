@@ -69,12 +69,14 @@ pub async fn watch_partitions(run: Rc<Run>) {
 }
 
 async fn list_partitions(run: &Run) {
-    let (mut all, mut turn) = (BTreeMap::new(), Turn::default());
+    let mut all = BTreeMap::new();
+    let mut turn = Turn::default();
     for topic in run.topics() {
         for log in
             logs_on(&run.shard, &topic.name).into_iter().filter_map(|id| led(ByBroker, &run.shard, id).ok())
         {
-            let (id, known) = (log.id(), run.partitions.borrow().get(&log.id()).cloned());
+            let id = log.id();
+            let known = run.partitions.borrow().get(&log.id()).cloned();
             let known = known.filter(|known| known.records.importer.is_for(&log));
             all.insert(
                 id,
@@ -93,7 +95,8 @@ async fn list_partitions(run: &Run) {
 
 /// Looks up the leaders at the source, and keeps a task for each of its brokers that is needed.
 pub async fn find_leaders(run: Rc<Run>) {
-    let (mut source, mut looked_at) = (Source::new(&run.shard, &run.mirror), None::<Instant>);
+    let mut source = Source::new(&run.shard, &run.mirror);
+    let mut looked_at = None::<Instant>;
     let mut fetchers = BTreeMap::<(i32, NodeAddress), Task<()>>::new();
     while run.is_current() {
         let copies = run.copies();
@@ -163,7 +166,8 @@ fn note_leader(copy: &Copy, topic: Option<&MetadataResponseTopic>) {
 
 /// Fetches from one broker, until it leads nothing for this shard or fails.
 async fn fetch_from(run: Rc<Run>, broker: i32, address: NodeAddress) {
-    let (mut source, mut uncommitted) = (Source::new(&run.shard, &run.mirror), Vec::new());
+    let mut source = Source::new(&run.shard, &run.mirror);
+    let mut uncommitted = Vec::new();
     let mut schedules = ScheduleFetcher::default();
     for round in 0_usize.. {
         let mut copies = run.copies();
@@ -245,8 +249,8 @@ async fn fetch(
             } else if let Err(why) = check(found.error_code) {
                 copy.lose_leader(&why);
             } else {
-                let (batches, range) =
-                    (found.records.unwrap_or_default(), (found.log_start_offset, found.high_watermark));
+                let batches = found.records.unwrap_or_default();
+                let range = (found.log_start_offset, found.high_watermark);
                 let has_batches = !batches.is_empty();
                 let is_wanted = || run.is_current() && copy.leader() == Some(one.leader);
                 copy.take(Fetched { from: one.offset, asked_at, batches, range }, &is_wanted).await;

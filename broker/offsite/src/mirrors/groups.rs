@@ -72,7 +72,9 @@ impl Found {
 
 /// Runs for as long as this revision of the mirror does.
 pub async fn follow(run: Rc<Run>) {
-    let (mut source, mut stored, mut before) = (Source::new(&run.shard, &run.mirror), ByGroup::new(), None);
+    let mut source = Source::new(&run.shard, &run.mirror);
+    let mut stored = ByGroup::new();
+    let mut before = None;
     for round in (1..).take_while(|_| run.is_current()) {
         create_logs(&run.shard, GROUPS_TOPIC).await;
         let all = named(&run.shard, GROUPS_TOPIC).into_iter();
@@ -108,7 +110,8 @@ pub async fn follow(run: Rc<Run>) {
 
 /// The offsets at the source of the groups that belong into these logs, and what has failed.
 async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (Found, Vec<String>) {
-    let (mut found, mut problems) = (Found::default(), Vec::new());
+    let mut found = Found::default();
+    let mut problems = Vec::new();
     if let Err(why) = source.metadata(Some(Vec::new())).await {
         return (found, vec![why]);
     }
@@ -149,8 +152,8 @@ async fn read_at(
     logs: &BTreeSet<PartitionId>,
     found: &mut Found,
 ) -> Result<(), String> {
-    let (listed, wanted) =
-        (link.ask(0..=4, ListGroupsRequest::default()).await?, pattern(&run.mirror.spec.groups)?);
+    let listed = link.ask(0..=4, ListGroupsRequest::default()).await?;
+    let wanted = pattern(&run.mirror.spec.groups)?;
     check(listed.error_code)?;
     let is_here = |name: &str| log_of(&run.shard, GROUPS_TOPIC, name).is_ok_and(|(_, id)| logs.contains(&id));
     let groups = listed.groups.iter().filter(|group| group.protocol_type.as_str() != "connect");
@@ -170,7 +173,8 @@ async fn read_at(
     let mut outcome = Ok(());
     for some in requests.chunks(MIRRORED_GROUPS_AT_ONCE) {
         for (request, reply) in some.iter().zip(link.ask_all(5..=7, some).await?) {
-            let (name, mut offsets) = (request.group_id.to_string(), Offsets::new());
+            let name = request.group_id.to_string();
+            let mut offsets = Offsets::new();
             if reply.error_code != Code::GroupIdNotFound.code() {
                 outcome =
                     outcome.and(check(reply.error_code).map_err(|why| format!("group `{name}`: {why}")));
@@ -204,7 +208,8 @@ async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mu
     stored.retain(|name, _| found.contains_key(name));
     let changed = Vec::from_iter(found.iter().filter(|(name, offsets)| stored.get(*name) != Some(offsets)));
     let ids = BTreeSet::from_iter(changed.iter().flat_map(|(_, offsets)| offsets.keys().copied()));
-    let (ends, mut problems) = (ends(ByBroker, &run.shard, ids.into_iter()).await, Vec::new());
+    let ends = ends(ByBroker, &run.shard, ids.into_iter()).await;
+    let mut problems = Vec::new();
     for (name, offsets) in changed.into_iter().take_while(|_| run.is_current()) {
         let within_copy = |(id, (offset, metadata)): (&PartitionId, &(i64, String))| {
             let end = *ends.get(id)?;
@@ -237,10 +242,14 @@ async fn store_one(
     };
     let renewed = BTreeSet::from_iter(offsets.keys().filter(|id| is_renewed(id)).filter_map(place));
     let committed = |(id, (offset, metadata)): (&PartitionId, &(i64, String))| {
-        let (place, topic, offset, metadata) = (place(id)?, uuid_of(id.topic), *offset, metadata.clone());
+        let place = place(id)?;
+        let topic = uuid_of(id.topic);
+        let offset = *offset;
+        let metadata = metadata.clone();
         Some((place, Committed { topic, offset, leader_epoch: -1, metadata, committed_ms: wall_clock_ms() }))
     };
-    let (offsets, name) = (Vec::from_iter(offsets.iter().filter_map(committed)), name.to_owned());
+    let offsets = Vec::from_iter(offsets.iter().filter_map(committed));
+    let name = name.to_owned();
     let (core, _) = log_of(&run.shard, GROUPS_TOPIC, &name)?;
     let store = async move |all: Rc<Coordinators<GroupCoordinator>>| {
         store_copied(ByBroker, &*all.of(&name).await?, &name, offsets, &renewed).await

@@ -81,7 +81,8 @@ impl Link {
         let Mechanism::Scram(hash) = mechanism else {
             return self.authenticate(format!("\0{user}\0{password}")).await.map(drop);
         };
-        let (client, password) = (scram::Client::new(*hash, user), password.clone());
+        let client = scram::Client::new(*hash, user);
+        let password = password.clone();
         let challenge = self.authenticate(client.first()).await?;
         let proved = WORKERS.run(move || client.prove(&challenge, password.as_bytes())).await;
         let (proof, expected) =
@@ -123,7 +124,8 @@ impl Link {
         versions: RangeInclusive<i16>,
         requests: &[R],
     ) -> Result<Vec<R::Response>, String> {
-        let (version, first) = (self.version::<R>(versions)?, self.correlation);
+        let version = self.version::<R>(versions)?;
+        let first = self.correlation;
         let numbers = (0..requests.len() as i32).map(|at| first.wrapping_add(at));
         self.correlation = first.wrapping_add(requests.len() as i32);
         let frames = numbers
@@ -140,12 +142,10 @@ impl Link {
                 // The batches of a fetch are not decoded.
                 let is_short = frame.len() <= SHORT_BYTES || R::KEY == ApiKey::Fetch as i16;
                 let decode: fn(_, _) -> _ = checked_reply::<R>;
-                let decoded = match is_short {
-                    true => decode(version, frame),
-                    false => WORKERS
-                        .run(move || decode(version, frame))
-                        .await
-                        .map_err(|error| error.to_string())?,
+                let decoded = if is_short {
+                    decode(version, frame)
+                } else {
+                    WORKERS.run(move || decode(version, frame)).await.map_err(|error| error.to_string())?
                 };
                 let decoded =
                     decoded.map_err(|why| format!("its reply to request {} is invalid: {why}", R::KEY))?;

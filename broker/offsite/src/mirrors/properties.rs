@@ -52,8 +52,9 @@ async fn read(directory: &Path, name: &str) -> Result<Vec<u8>, String> {
 impl Properties {
     /// The format of Java's `Properties`, without escapes by number.
     fn parse(file: &[u8]) -> Properties {
-        let (text, mut all, mut entry) =
-            (String::from_utf8_lossy(file).replace('\u{feff}', ""), BTreeMap::new(), String::new());
+        let text = String::from_utf8_lossy(file).replace('\u{feff}', "");
+        let mut all = BTreeMap::new();
+        let mut entry = String::new();
         for line in text.lines().map(str::trim).chain([""]) {
             if entry.is_empty() && line.starts_with(['#', '!']) {
                 continue;

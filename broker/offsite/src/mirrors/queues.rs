@@ -61,7 +61,8 @@ pub async fn read_at(
             DescribeShareGroupOffsetsRequest::default().with_groups(some.iter().map(group).collect());
         let mut resources = Vec::new();
         for group in link.ask(0..=0, request).await?.groups {
-            let (name, mut queues) = (group.group_id.to_string(), SourceQueues::default());
+            let name = group.group_id.to_string();
+            let mut queues = SourceQueues::default();
             let read = read_starts(run, &group, &mut queues.starts);
             outcome = outcome.and(read.map_err(|why| format!("queue `{name}`: {why}")));
             if !queues.starts.is_empty() {
@@ -76,7 +77,8 @@ pub async fn read_at(
         for result in
             link.ask(1..=4, DescribeConfigsRequest::default().with_resources(resources)).await?.results
         {
-            let (name, read) = (result.resource_name.as_str(), check(result.error_code));
+            let name = result.resource_name.as_str();
+            let read = check(result.error_code);
             let set = result.configs.iter().filter(|one| one.config_source == SET_FOR_GROUP);
             let set = set.filter_map(|one| Some((one.name.to_string(), one.value.as_ref()?.to_string())));
             if let Some(queues) = found.get_mut(name).filter(|_| read.is_ok()) {

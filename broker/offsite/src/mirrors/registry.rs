@@ -63,8 +63,15 @@ impl Mirrors {
 
 impl Run {
     pub fn new(shard: &Rc<Shard>, mirror: Mirror) -> Rc<Run> {
-        let (partitions, groups, waits_for, problems, has_ended) = Default::default();
-        Rc::new(Run { shard: Rc::clone(shard), mirror, partitions, groups, waits_for, problems, has_ended })
+        Rc::new(Run {
+            shard: Rc::clone(shard),
+            mirror,
+            partitions: Default::default(),
+            groups: Default::default(),
+            waits_for: Default::default(),
+            problems: Default::default(),
+            has_ended: Default::default(),
+        })
     }
 
     pub fn is_current(&self) -> bool {

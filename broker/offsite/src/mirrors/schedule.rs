@@ -51,8 +51,13 @@ struct Pending {
 
 impl ScheduleCopy {
     pub fn new(records: Copy) -> ScheduleCopy {
-        let (log, pending, is_like_source, error) = Default::default();
-        ScheduleCopy { records: Rc::new(records), log, pending, is_like_source, error }
+        ScheduleCopy {
+            records: Rc::new(records),
+            log: Default::default(),
+            pending: Default::default(),
+            is_like_source: Default::default(),
+            error: Default::default(),
+        }
     }
 
     /// The copy of the schedule log, if this node has that log.
@@ -113,8 +118,8 @@ impl ScheduleCopy {
             log.has_up_to(one.ends.1)
                 && (self.records.has_up_to(one.ends.0) || mutant("progress-before-its-records"))
         };
-        let (mut newest, mut pending) =
-            (Pending { progress, start: range.0, ends }, self.pending.borrow_mut());
+        let mut newest = Pending { progress, start: range.0, ends };
+        let mut pending = self.pending.borrow_mut();
         if is_copied(&mut newest) {
             *pending = None;
             self.is_like_source.set(true);
@@ -131,7 +136,8 @@ impl ScheduleCopy {
 
     /// The progress of the partition, with that of its scheduled records.
     pub fn progress(&self) -> PartitionProgress {
-        let (mut all, log) = (self.records.progress(), self.log().map(|log| log.progress()));
+        let mut all = self.records.progress();
+        let log = self.log().map(|log| log.progress());
         let is_saved = self.scheduler().is_none_or(|scheduler| scheduler.has_saved_copy());
         // A log that the source does not have is never fetched, and never becomes quiet.
         let is_quiet = log.as_ref().is_none_or(|log| log.is_quiet || log.source_end.is_none());

@@ -97,7 +97,8 @@ impl Source {
             link.ask(7..=12, request.clone()).await.map_err(|why| format!("{why}{hint}"))
         };
         let found = self.anywhere(ask).await?;
-        let (expected, cluster) = (&self.mirror.cluster, found.cluster_id.as_deref().unwrap_or_default());
+        let expected = &self.mirror.cluster;
+        let cluster = found.cluster_id.as_deref().unwrap_or_default();
         if !expected.is_empty() && expected != cluster {
             return Err(format!(
                 "the source is the cluster `{cluster}` now, and not `{expected}` any more; nothing of it is copied"

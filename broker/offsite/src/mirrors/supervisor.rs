@@ -30,9 +30,11 @@ use super::topics::Plan;
 
 /// Runs on shard 0 of each node, and works while that node is the controller.
 pub async fn supervise(run: Rc<Run>) {
-    let (mut source, mut rounds) = (Source::new(&run.shard, &run.mirror), None);
+    let mut source = Source::new(&run.shard, &run.mirror);
+    let mut rounds = None;
     while run.is_current() {
-        let (decider, stage) = (run.shard.decider(), run.mirror.stage);
+        let decider = run.shard.decider();
+        let stage = run.mirror.stage;
         if decider.is_in_charge() {
             decider.catch_up().await;
         }

@@ -36,7 +36,8 @@ impl Mirrors {
 
 fn begin(shard: &Rc<Shard>, mirror: Mirror) -> Rc<Run> {
     let run = Run::new(shard, mirror);
-    let (is_home, stage) = (shard.index() == HOME_SHARD, run.mirror.stage);
+    let is_home = shard.index() == HOME_SHARD;
+    let stage = run.mirror.stage;
     spawn(fetcher::watch_partitions(Rc::clone(&run))).detach();
     if matches!(stage, MirrorStage::Running | MirrorStage::Promoting) {
         spawn(fetcher::find_leaders(Rc::clone(&run))).detach();

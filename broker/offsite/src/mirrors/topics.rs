@@ -55,7 +55,8 @@ pub fn is_recreated(copy: &Topic, at_source: Uuid) -> bool {
 impl Plan {
     /// Compares the topics of the source with those here.
     pub async fn of(shard: &Shard, mirror: &Mirror, source: &mut Source) -> Result<Plan, String> {
-        let (found, wanted) = (source.metadata(None).await?, pattern(&mirror.spec.topics)?);
+        let found = source.metadata(None).await?;
+        let wanted = pattern(&mirror.spec.topics)?;
         let mut plan =
             Plan { cluster: found.cluster_id.as_deref().unwrap_or_default().to_owned(), ..Plan::default() };
         if plan.cluster == shard.node().cluster {
@@ -95,7 +96,8 @@ impl Plan {
         topic: &MetadataResponseTopic,
         mut wanted: Settings,
     ) -> Result<(), String> {
-        let (name, partitions) = (name_of(topic).to_owned(), topic.partitions.len() as u32);
+        let name = name_of(topic).to_owned();
+        let partitions = topic.partitions.len() as u32;
         let earlier = wanted.remove(MIRROR_SOURCE);
         let origin = earlier
             .as_deref()
@@ -144,8 +146,8 @@ impl Plan {
     pub async fn carry_out(mut self, shard: &Shard) -> Vec<String> {
         let decider = shard.decider();
         let names = self.create.iter().map(|one| &one.name).chain(self.alter.iter().map(|one| &one.name));
-        let (names, mut results) =
-            (Vec::from_iter(names.chain(self.grow.iter().map(|one| &one.name))), Vec::new());
+        let names = Vec::from_iter(names.chain(self.grow.iter().map(|one| &one.name)));
+        let mut results = Vec::new();
         for some in self.create.chunks(AT_ONCE) {
             results.extend(
                 decider.create_topics(some.to_vec()).await.into_iter().map(|created| created.map(drop)),

@@ -35,7 +35,8 @@ pub async fn change(
     {
         return Err(TopicError::LevelTooLow("an object store needs".to_owned(), levels::REMOTE));
     }
-    let (audit, mut reply) = (&shard.security().audit, RemoteReply::default());
+    let audit = &shard.security().audit;
+    let mut reply = RemoteReply::default();
     match request {
         RemoteRequest::Describe => {}
         RemoteRequest::Set(spec) => {

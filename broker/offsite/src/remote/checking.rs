@@ -30,7 +30,8 @@ pub async fn begin(remote: &Rc<Remote>, reads: bool) -> Result<(), TopicError> {
     }
     let begun = RemoteCheck { point_ms: newest.name.time_ms, ..RemoteCheck::default() };
     remote.check.replace(Some(begun.clone()));
-    let (remote, findings) = (Rc::clone(remote), RefCell::new(begun));
+    let remote = Rc::clone(remote);
+    let findings = RefCell::new(begun);
     let run = async move {
         let mut checking = pin!(check(&objects, &newest, reads, &findings));
         let outcome = loop {

@@ -99,7 +99,8 @@ impl Draft {
         // A log that is read for the first time would take too long later.
         coordinators::<GroupCoordinator>(shard, GROUPS_TOPIC).await;
         let all = coordinators::<TransactionCoordinator>(shard, TRANSACTIONS_TOPIC).await;
-        let (commits, until) = (shard.commits(ByBroker), now() + COMMITS_HELD_FOR);
+        let commits = shard.commits(ByBroker);
+        let until = now() + COMMITS_HELD_FOR;
         commits.hold_until(until);
         while commits.are_in_progress() || all.iter().any(|one| one.has_unmarked_commit()) {
             if now() >= until {
@@ -111,7 +112,9 @@ impl Draft {
     }
 
     pub async fn note_groups(&self) {
-        let (shard, mut share, mut turn) = (&self.link.shard, Share::default(), Turn::default());
+        let shard = &self.link.shard;
+        let mut share = Share::default();
+        let mut turn = Turn::default();
         let offsets_of = |_: &str, group: &Group| {
             let all = group.offsets.iter().filter_map(|((_, partition), one)| {
                 Some((topic_of(one.topic)?, *partition as u32, one.offset, one.metadata.clone()))
@@ -119,7 +122,8 @@ impl Draft {
             Vec::from_iter(all)
         };
         for coordinator in coordinators::<GroupCoordinator>(shard, GROUPS_TOPIC).await {
-            let (mut last, mut found) = (String::new(), Vec::new());
+            let mut last = String::new();
+            let mut found = Vec::new();
             while let Some((name, offsets)) = coordinator.look_after(ByBroker, &last, offsets_of) {
                 last.clone_from(&name);
                 found.extend((!offsets.is_empty()).then_some((name, offsets)));
@@ -139,9 +143,11 @@ impl Draft {
     }
 
     pub async fn note_ends(self: &Rc<Self>) {
-        let (reading, mut queues) =
-            (InProgress::new(&self.link), std::mem::take(&mut self.state.borrow_mut().queues));
-        let (mut noted, mut turn, mut last) = (Vec::new(), Turn::default(), None);
+        let reading = InProgress::new(&self.link);
+        let mut queues = std::mem::take(&mut self.state.borrow_mut().queues);
+        let mut noted = Vec::new();
+        let mut turn = Turn::default();
+        let mut last = None;
         while let Some(log) = self.link.shard.store().partition_after(last) {
             last = Some(log.id());
             if log.id().is_records() {
@@ -162,7 +168,9 @@ impl Draft {
     /// Notes the row of a partition. This function does not wait, so the logs of the partition and the
     /// progress of its schedule fit together.
     fn note_partition(&self, log: &Rc<Partition>, queues: Option<(i32, Vec<StateRecord>)>) -> Option<Noted> {
-        let (link, id, store) = (&self.link, log.id(), self.link.shard.store());
+        let link = &self.link;
+        let id = log.id();
+        let store = self.link.shard.store();
         let schedule = store.partition(id.schedule_log());
         if !link.prepare(log) || schedule.as_ref().is_some_and(|log| !link.prepare(log)) {
             return None;

@@ -109,7 +109,8 @@ pub async fn run(remote: Rc<Remote>, restore: Restore) {
         };
         let mut failures = round.partitions().await;
         failures.extend(round.offsets().await.err().map(|why| (None, Failure::Passing(why))));
-        let (mut passing, mut obstacles) = (Ok(()), Vec::new());
+        let mut passing = Ok(());
+        let mut obstacles = Vec::new();
         for (id, failure) in &failures {
             let place = id.and_then(|id| {
                 Some(format!("partition {} of topic `{}`: ", id.label(), round.topics.get(&id.topic)?.name))
@@ -167,7 +168,9 @@ impl<'a> Round<'a> {
         };
         let compacted =
             BTreeSet::from_iter(self.point.topics.iter().filter(is_compacted).map(|topic| topic.id));
-        let (mut logs, mut rows, mut complete) = (BTreeMap::new(), Vec::new(), Vec::new());
+        let mut logs = BTreeMap::new();
+        let mut rows = Vec::new();
+        let mut complete = Vec::new();
         for (old, id) in self.left() {
             match self.point.row(old) {
                 Some(row) => {
@@ -258,7 +261,9 @@ impl<'a> Round<'a> {
         rows: &[(&Row, PartitionId)],
         logs: &BTreeMap<PartitionId, Log<'a>>,
     ) -> Result<Vec<PartitionId>, String> {
-        let (shard, mut starts, mut complete) = (&self.remote.shard, Vec::new(), Vec::new());
+        let shard = &self.remote.shard;
+        let mut starts = Vec::new();
+        let mut complete = Vec::new();
         for (row, id) in rows {
             let own = Vec::from_iter(row.logs().map(|(old, _)| &logs[&old]));
             if !mutant("restore-leaves-open") {
@@ -294,7 +299,8 @@ impl<'a> Round<'a> {
                 (self.topics.get(old)?, self.point.row(PartitionId { topic: *old, partition: *partition }));
             // New records get the offsets after the end.
             let offset = row.map_or(0, |row| row.records.end).min(*offset);
-            let (metadata, committed_ms) = (metadata.clone(), wall_clock_ms());
+            let metadata = metadata.clone();
+            let committed_ms = wall_clock_ms();
             let committed =
                 Committed { topic: uuid_of(topic.id), offset, leader_epoch: -1, metadata, committed_ms };
             Some(((topic.name.clone(), *partition as i32), Some(committed)))
@@ -341,11 +347,13 @@ impl Log<'_> {
 
     /// Brings the log to the end of the segments of its row.
     async fn import_segments(&self, objects: &Objects, old: PartitionId) -> Result<(), Failure> {
-        let (Log { importer, row, .. }, log) = (self, &self.importer.log);
+        let Log { importer, row, .. } = self;
+        let log = &self.importer.log;
         let mut walk =
             Walk::new(objects, old, &row.part, if self.is_by_reference { i64::MAX } else { log.log_end() });
         while let Some(found) = walk.next().await? {
-            let (name, blocks) = (found.segment.name.to_string(), found.footer(objects).await?.blocks);
+            let name = found.segment.name.to_string();
+            let blocks = found.footer(objects).await?.blocks;
             let wanted = Vec::from_iter(blocks.into_iter().filter(|one| {
                 one.offsets.end > found.offsets.start && one.offsets.start < found.offsets.end
             }));
@@ -367,7 +375,8 @@ impl Log<'_> {
 
     /// Appends those of these batches that begin before `end`, and that the log lacks.
     async fn import(&self, batches: Vec<Batch>, end: i64) -> Result<(), Failure> {
-        let (importer, log) = (&self.importer, &self.importer.log);
+        let importer = &self.importer;
+        let log = &self.importer.log;
         for (header, batch) in batches.iter().filter(|(header, _)| header.base_offset < end) {
             if header.next_offset() <= log.log_end() {
                 continue;

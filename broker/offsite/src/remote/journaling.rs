@@ -32,7 +32,8 @@ pub type Noted = (Row, Vec<NotedLog>);
 
 /// Notes the end of a log that is prepared. The last result is false if the row cannot reach that end.
 pub fn note(link: &Link, log: &Rc<Partition>, number: u64) -> (LogRow, NotedLog, bool) {
-    let (leadership, part) = (link.leadership(log), log.remote_part().expect("it is prepared").clone());
+    let leadership = link.leadership(log);
+    let part = log.remote_part().expect("it is prepared").clone();
     let known = leadership.journaled.get().filter(|(_, end)| *end > part.end);
     let (first_point, journaled_end) = known.unwrap_or((number, part.end));
     let is_paused = log.config().is_copy_paused;
@@ -74,10 +75,11 @@ pub async fn write(
     noted: Vec<Noted>,
     mut share: Share,
 ) -> Result<String, Error> {
-    let (link, shard) = (Rc::clone(&reading.0), random_u64());
+    let link = Rc::clone(&reading.0);
+    let shard = random_u64();
     link.check_lately().await?;
-    let (mut journal, mut turn) =
-        (JournalWriter::new(&link.objects, link.home(), number, shard), Turn::default());
+    let mut journal = JournalWriter::new(&link.objects, link.home(), number, shard);
+    let mut turn = Turn::default();
     let mut journaled = Vec::new();
     for (row, logs) in noted {
         if add(&link, &mut journal, &row, &logs).await? {

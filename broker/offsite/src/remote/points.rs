@@ -55,14 +55,16 @@ pub async fn make(link: &Link) -> Result<(PointName, String), String> {
     let seen = LastPoint::of(shard).map_err(|error| error.to_string())?;
     let mut last = seen.clone().unwrap_or_default();
     last.begun = (last.begun.0 + 1, wall_clock_ms().max(0));
-    let store = async |seen: Option<&LastPoint>, next: &LastPoint| match link.is_current() {
-        true => {
+    let store = async |seen: Option<&LastPoint>, next: &LastPoint| {
+        if link.is_current() {
             replace(shard, seen, vec![LastPoint::change(Some(next))]).await.map_err(|error| error.to_string())
+        } else {
+            Err("the cluster has another store now".to_owned())
         }
-        false => Err("the cluster has another store now".to_owned()),
     };
     store(seen.as_ref(), &last).await?;
-    let ((number, time_ms), before) = (last.begun, all_topics(shard));
+    let (number, time_ms) = last.begun;
+    let before = all_topics(shard);
     let (nodes, held) = note_everything(shard, number).await;
     shard.decider().catch_up().await;
     let mut gathered = Gathered::default();
@@ -149,8 +151,11 @@ async fn gather(
     mut nodes: Vec<u32>,
     number: u64,
 ) -> Result<(), String> {
-    let (shard, until, mut pause) = (&link.shard, now() + SHARES_WITHIN, FIRST_PAUSE);
-    let (mut names, mut failure) = (BTreeSet::new(), None);
+    let shard = &link.shard;
+    let until = now() + SHARES_WITHIN;
+    let mut pause = FIRST_PAUSE;
+    let mut names = BTreeSet::new();
+    let mut failure = None;
     while !nodes.is_empty() && now() < until {
         sleep(pause).await;
         pause = Duration::from_secs(1).min(2 * pause);
@@ -202,10 +207,12 @@ async fn complete(
     gathered: &mut Gathered,
     before: &[Arc<Topic>],
 ) -> Result<(), String> {
-    let (shard, mut turn) = (&link.shard, Turn::default());
+    let shard = &link.shard;
+    let mut turn = Turn::default();
     let counts = BTreeMap::from_iter(before.iter().map(|topic| (topic.id, topic.partitions)));
     let restoring = point.topics.extract_if(.., |topic| topic.config.contains_key(RESTORED_FROM)).count();
-    let (mut rows, mut missing) = (BTreeMap::new(), Vec::new());
+    let mut rows = BTreeMap::new();
+    let mut missing = Vec::new();
     for topic in point.topics.iter().filter(|topic| topic.is_copied) {
         for id in (0..topic.partitions).map(|partition| PartitionId { topic: topic.id, partition }) {
             let row = gathered.rows.remove(&id);

@@ -99,7 +99,8 @@ pub async fn step(remote: &Remote, restore: &Restore) -> Result<(), String> {
 
 async fn prepare(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), String> {
     create_topics(shard, restore, point).await?;
-    let (topics, decider) = (unfinished(shard), shard.decider());
+    let topics = unfinished(shard);
+    let decider = shard.decider();
     let failed = |what: String| move |error: TopicError| format!("{what}: {error}");
     let scheduled = BTreeSet::from_iter(
         point.share.rows.iter().filter(|row| row.schedule.is_some()).map(|row| row.topic),
@@ -222,7 +223,8 @@ pub fn left_of(topic: &Topic, restore: &Restore, reports: &[(u32, Report)]) -> u
 
 /// Lets the complete topics accept clients. Returns whether no unfinished topic is left.
 async fn open_complete(shard: &Shard, restore: &Restore) -> Result<bool, TopicError> {
-    let (topics, reports) = (unfinished(shard), reports(shard).await);
+    let topics = unfinished(shard);
+    let reports = reports(shard).await;
     let imported =
         reports.iter().map(|(_, report)| &report.imported).filter(|one| one.point_ms == restore.point.2);
     let groups = BTreeSet::from_iter(imported.flat_map(|one| &one.groups));

@@ -143,8 +143,13 @@ pub struct Figures {
 
 impl Remote {
     pub fn new(shard: &Rc<Shard>) -> Rc<Remote> {
-        let (link, imported, check, errors) = Default::default();
-        Rc::new(Remote { shard: Rc::clone(shard), link, imported, check, errors })
+        Rc::new(Remote {
+            shard: Rc::clone(shard),
+            link: Default::default(),
+            imported: Default::default(),
+            check: Default::default(),
+            errors: Default::default(),
+        })
     }
 
     /// The link to a store that the cluster writes to.
@@ -217,19 +222,19 @@ impl Remote {
 impl Link {
     pub fn new(remote: &Remote, definition: Definition) -> Rc<Link> {
         let objects = remote.open(&definition.address);
-        let (leaderships, checked_at, journals_in_progress, journal_written, topics) = Default::default();
-        let (shard, definition, reader) =
-            (Rc::clone(&remote.shard), definition.into(), Reader::new(&objects));
+        let shard = Rc::clone(&remote.shard);
+        let definition = definition.into();
+        let reader = Reader::new(&objects);
         Rc::new(Link {
             shard,
             definition,
             objects,
             reader,
-            leaderships,
-            checked_at,
-            journals_in_progress,
-            journal_written,
-            topics,
+            leaderships: Default::default(),
+            checked_at: Default::default(),
+            journals_in_progress: Default::default(),
+            journal_written: Default::default(),
+            topics: Default::default(),
         })
     }
 
@@ -327,17 +332,18 @@ impl Link {
             .get(&log.id())
             .filter(|known| Rc::ptr_eq(&known.log, log) && known.epoch == log.leader_epoch());
         known.cloned().unwrap_or_else(|| {
-            let (due_since, is_busy, listed, journaled) = Default::default();
-            let (epoch, writer, waiting_since) = (log.leader_epoch(), random_u64(), now().into());
+            let epoch = log.leader_epoch();
+            let writer = random_u64();
+            let waiting_since = now().into();
             let new = Leadership {
                 log: Rc::clone(log),
                 epoch,
                 writer,
                 waiting_since,
-                due_since,
-                is_busy,
-                listed,
-                journaled,
+                due_since: Default::default(),
+                is_busy: Default::default(),
+                listed: Default::default(),
+                journaled: Default::default(),
             };
             Rc::clone(all.entry(log.id()).insert_entry(Rc::new(new)).get())
         })

@@ -155,7 +155,9 @@ impl Source {
         points: &[&Listed<PointName>],
         mut has_topic: impl FnMut(&Point) -> bool,
     ) -> Result<Option<(Listed<PointName>, Point)>, Error> {
-        let (mut found, mut lacks_from, mut step) = (None, points.len(), 0.5_f64);
+        let mut found = None;
+        let mut lacks_from = points.len();
+        let mut step = 0.5_f64;
         loop {
             let at = match &found {
                 Some((has, _)) if has + 1 < lacks_from => usize::midpoint(*has, lacks_from),
@@ -163,10 +165,7 @@ impl Source {
                 _ => return Ok(found.map(|(at, point): (usize, Point)| (points[at].clone(), point))),
             };
             let point = Point::read(&self.objects, points[at]).await?;
-            match has_topic(&point) {
-                true => found = Some((at, point)),
-                false => (lacks_from, step) = (at, step * 1.3),
-            }
+            if has_topic(&point) { found = Some((at, point)) } else { (lacks_from, step) = (at, step * 1.3) }
         }
     }
 }
@@ -175,7 +174,8 @@ impl Source {
 fn not_found(spec: &RestoreSpec, names: &BTreeSet<String>, has_partial: bool) -> String {
     let topic = spec.topic.as_deref().unwrap_or_default();
     let is_similar = |name: &&String| {
-        let (name, topic) = (name.to_lowercase(), topic.to_lowercase());
+        let name = name.to_lowercase();
+        let topic = topic.to_lowercase();
         name.contains(&topic) || topic.contains(&name)
     };
     let others = about(names.iter().filter(is_similar), "; the points have")
@@ -209,7 +209,8 @@ pub async fn begin(remote: &Remote, spec: RestoreSpec) -> Result<RemoteReply, To
     LastPoint::shared(shard)?;
     check_spec(shard, &spec)?;
     let source = Source::open(remote, spec.from.as_ref()).await?;
-    let (objects, (chosen, point)) = (&source.objects, source.choose(&spec).await?);
+    let objects = &source.objects;
+    let (chosen, point) = source.choose(&spec).await?;
     let PointName { home, number, time_ms, is_exact } = chosen.name;
     let restore = Restore {
         address: objects.address().clone(),

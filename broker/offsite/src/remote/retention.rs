@@ -27,7 +27,8 @@ fn spare_bytes(log: &Partition, part: &RemotePart) -> u64 {
 
 /// Whether a listing may find segments that can go.
 pub fn is_due(link: &Link, one: &Leadership) -> bool {
-    let (log, listed) = (&one.log, one.listed.get());
+    let log = &one.log;
+    let listed = one.listed.get();
     let Some(part) = log.remote_part().filter(|part| part.start < log.local_start().min(log.retention_end()))
     else {
         return false;
@@ -46,7 +47,8 @@ pub async fn apply(link: &Link, one: &Leadership) -> Result<(), Error> {
     one.listed.set(Some((now(), 0)));
     let known = log.remote_part().expect("it has a job").clone();
     let mut walk = Walk::new(&link.objects, log.id(), &known, 0);
-    let (mut start, mut dropped_bytes) = (known.start, 0);
+    let mut start = known.start;
+    let mut dropped_bytes = 0;
     let oldest_ms = loop {
         let found = match walk.next().await {
             Ok(Some(found)) => found,

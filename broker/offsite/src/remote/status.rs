@@ -36,8 +36,8 @@ pub async fn describe(
     if definition.is_none() && restore.is_none() {
         return Ok(RemoteStatus::default());
     }
-    let (reports, may_see) =
-        (reports(shard).await, |topic: &str| may::<to::DescribeTopic>(shard, caller, topic));
+    let reports = reports(shard).await;
+    let may_see = |topic: &str| may::<to::DescribeTopic>(shard, caller, topic);
     let shown = |message: &String| without_hidden_topics(message, may_see);
     let progress = |restore: Restore| {
         let topics = unfinished(shard);
@@ -64,8 +64,8 @@ pub async fn describe(
         ..
     }) = definition
     {
-        let (address, [copy_rate, fetch_rate]) =
-            (Some(StoreAddress { url, endpoint, region }), rates.map(Some));
+        let address = Some(StoreAddress { url, endpoint, region });
+        let [copy_rate, fetch_rate] = rates.map(Some);
         status.spec = RemoteSpec {
             address,
             point_ms: Some(point_ms),
@@ -105,12 +105,14 @@ fn problems(shard: &Shard, reports: &[(u32, Report)]) -> Vec<String> {
 }
 
 fn of_topic(topic: &Topic, reports: &[(u32, Report)], mode: Mode) -> RemoteTopic {
-    let (mut sum, is_copied) = (TopicReport::default(), is_copied(&topic.name, &topic.config));
+    let mut sum = TopicReport::default();
+    let is_copied = is_copied(&topic.name, &topic.config);
     reports.iter().filter_map(|(_, report)| report.topics.get(&topic.id)).for_each(|one| sum.add(one));
     let TopicReport { partitions, remote_bytes, waiting_bytes, remote_only, due_ms } = sum;
     let unknown_partitions =
         if is_copied && mode == Mode::Active { topic.partitions.saturating_sub(partitions) } else { 0 };
-    let (name, is_paused) = (topic.name.clone(), says(&topic.config, PAUSE, true));
+    let name = topic.name.clone();
+    let is_paused = says(&topic.config, PAUSE, true);
     RemoteTopic {
         name,
         is_copied,

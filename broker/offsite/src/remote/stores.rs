@@ -48,9 +48,10 @@ pub fn address_of(
 ) -> Result<Address, TopicError> {
     let address = Address::new(url, endpoint, region).map_err(refused)?;
     let data = std::path::absolute(&shard.security().node().config.broker.data_dir).unwrap_or_default();
-    match address.directory().is_some_and(|path| path.starts_with(&data)) {
-        true => Err(refused(format!("{address} is in the data directory, and would be lost with it"))),
-        false => Ok(address),
+    if address.directory().is_some_and(|path| path.starts_with(&data)) {
+        Err(refused(format!("{address} is in the data directory, and would be lost with it")))
+    } else {
+        Ok(address)
     }
 }
 
@@ -61,7 +62,8 @@ pub fn failed(objects: &Objects) -> impl Fn(Error) -> TopicError + '_ {
 
 /// A definition with the default settings, for a store that is only read.
 pub fn read_only(shard: &Shard, address: Address, adopted: Vec<u64>) -> Definition {
-    let (cluster, mode) = (shard.node().cluster.clone(), Mode::ReadOnly);
+    let cluster = shard.node().cluster.clone();
+    let mode = Mode::ReadOnly;
     Definition {
         address,
         mode,

@@ -22,7 +22,8 @@ pub async fn keep_points(remote: Rc<Remote>, link: Rc<Link>) {
 }
 
 async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
-    let (shard, mut has_failed) = (&link.shard, false);
+    let shard = &link.shard;
+    let mut has_failed = false;
     // A restore reads the interval of the points from the newest point, so a longer interval needs a new
     // point.
     let mut known_ms = link.definition.borrow().point_ms;
@@ -48,9 +49,10 @@ async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
             let outcome = points::make(link).await;
             remote.note(Work::Point, &outcome);
             has_failed = outcome.is_err();
-            match has_failed {
-                true => sleep(Duration::from_millis(every_ms).min(3 * REMOTE_RETRY_AFTER)).await,
-                false => made.notify_all(),
+            if has_failed {
+                sleep(Duration::from_millis(every_ms).min(3 * REMOTE_RETRY_AFTER)).await
+            } else {
+                made.notify_all()
             }
         }
     }
@@ -58,7 +60,8 @@ async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
 
 /// The collector begins directly after a point, when the store is known to belong to this cluster.
 async fn collect_twice_a_period(remote: &Remote, link: &Link, made: &Notify) {
-    let (shard, mut next) = (&link.shard, None::<Instant>);
+    let shard = &link.shard;
+    let mut next = None::<Instant>;
     let may_delete =
         || link.is_current() && shard.decider().is_in_charge() && Restore::shared(shard) == Ok(None);
     loop {

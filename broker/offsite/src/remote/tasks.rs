@@ -47,7 +47,8 @@ impl Remote {
     }
 
     fn follow_store(self: &Rc<Self>, definition: Option<Definition>, tasks: &mut Vec<Task<()>>) {
-        let (shard, store) = (&self.shard, self.shard.store());
+        let shard = &self.shard;
+        let store = self.shard.store();
         let known = self.link.take().filter(|link| definition.as_ref().is_some_and(|new| link.is_for(new)));
         if known.is_none() {
             tasks.clear();
@@ -64,7 +65,8 @@ impl Remote {
             return store.partitions().into_iter().filter(is_there).for_each(|log| log.set_remote_part(None));
         }
         let link = known.unwrap_or_else(|| {
-            let (link, is_active) = (Link::new(self, definition.clone()), definition.mode == Mode::Active);
+            let link = Link::new(self, definition.clone());
+            let is_active = definition.mode == Mode::Active;
             store.set_remote(Some(Rc::new(link.reader.clone()) as Rc<dyn RemoteReader>), is_active);
             tasks.push(spawn(uploads::run(Rc::clone(self), Rc::clone(&link))));
             if is_active && shard.index() == HOME_SHARD {

@@ -68,14 +68,17 @@ pub async fn run(remote: Rc<Remote>, link: Rc<Link>) {
 
 /// Goes through all logs of the shard, to find those that are due, and to update the figures.
 async fn look(remote: &Remote, link: &Link, due: &Due) {
-    let (mut topics, mut found) = (BTreeMap::<u64, TopicReport>::new(), Vec::new());
-    let (mut turn, mut last) = (Turn::default(), None);
+    let mut topics = BTreeMap::<u64, TopicReport>::new();
+    let mut found = Vec::new();
+    let mut turn = Turn::default();
+    let mut last = None;
     while let Some(log) =
         link.shard.store().partition_after(last).filter(|_| last.is_some() || link.is_current())
     {
         last = Some(log.id());
         if link.prepare(&log) {
-            let (one, report) = (link.leadership(&log), topics.entry(log.id().topic).or_default());
+            let one = link.leadership(&log);
+            let report = topics.entry(log.id().topic).or_default();
             let (bytes, end) = log.remote_part().map_or((0, 0), |part| (part.bytes, part.end));
             let job = job_of(link, &one);
             let is_upload = matches!(job, Some(Job::Segment));
@@ -116,7 +119,8 @@ fn uploadable_end(link: &Link, log: &Partition) -> i64 {
 }
 
 fn job_of(link: &Link, one: &Leadership) -> Option<Job> {
-    let (log, config) = (&one.log, one.log.config());
+    let log = &one.log;
+    let config = one.log.config();
     let (end, bytes) = log.remote_part().map(|part| (part.end, part.bytes))?;
     if link.definition.borrow().mode != Mode::Active {
         return None;
@@ -174,7 +178,9 @@ pub async fn read_block(
     log: &Partition,
     Range { start: mut next, end }: Range<i64>,
 ) -> Result<(Vec<Bytes>, i64), ReadError> {
-    let (mut batches, mut bytes, most) = (Vec::new(), 0, block_bytes(log));
+    let mut batches = Vec::new();
+    let mut bytes = 0;
+    let most = block_bytes(log);
     while next < end {
         let read = log.read(next, most.saturating_sub(bytes)).await?;
         if read.batches.is_empty() {
@@ -201,7 +207,9 @@ async fn upload(
     offsets: Range<i64>,
 ) -> Result<Option<(SegmentName, u64)>, Error> {
     link.check_lately().await?;
-    let (log, mut packer, mut next) = (&one.log, Packer::default(), offsets.start);
+    let log = &one.log;
+    let mut packer = Packer::default();
+    let mut next = offsets.start;
     let unreadable = |why: String| {
         Error::Unavailable(format!("partition {} of topic `{}`: {why}", log.id().label(), log.topic_name()))
     };

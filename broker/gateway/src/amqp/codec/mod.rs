@@ -46,7 +46,9 @@ impl Frame {
     /// `most` bytes.
     pub fn take(bytes: &mut BytesMut, most: usize) -> Result<Option<(u16, Frame)>, Malformed> {
         let Some(mut head) = bytes.get(..7) else { return Ok(None) };
-        let (kind, channel, length) = (head.get_u8(), head.get_u16(), head.get_u32() as usize);
+        let kind = head.get_u8();
+        let channel = head.get_u16();
+        let length = head.get_u32() as usize;
         if ![METHOD, HEADER, BODY, HEARTBEAT].contains(&kind) {
             return Err(Malformed::Frame(format!("there is no frame of type {kind}")));
         }

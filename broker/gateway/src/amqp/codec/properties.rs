@@ -71,7 +71,8 @@ impl Properties {
     /// A client of another protocol can have written a value that does not fit its type. Such a value is left
     /// out.
     pub(super) fn write(&self, to: &mut BytesMut) {
-        let (at, mut flags) = (to.len(), 0_u16);
+        let at = to.len();
+        let mut flags = 0_u16;
         to.put_u16(0);
         for (place, (name, kind)) in ALL.into_iter().enumerate() {
             let written = match kind {

@@ -120,7 +120,8 @@ fn items<T>(
     if depth > MAX_TABLE_DEPTH {
         return Err(Malformed::Syntax("more than 16 tables and arrays are inside each other"));
     }
-    let (mut from, mut all) = (Reader::new(bytes), Vec::new());
+    let mut from = Reader::new(bytes);
+    let mut all = Vec::new();
     while !from.is_empty() {
         all.push(read(&mut from, depth)?);
     }

@@ -22,8 +22,8 @@ fn nested(depth: usize) -> Table {
 }
 
 fn declaration(arguments: Table) -> Frame {
-    let (name, [passive, durable, exclusive, auto_delete, no_wait]) =
-        ("q".to_owned(), [false, true, false, true, false]);
+    let name = "q".to_owned();
+    let [passive, durable, exclusive, auto_delete, no_wait] = [false, true, false, true, false];
     Frame::Method(Method::QueueDeclare {
         unused: 0,
         name,

@@ -84,8 +84,9 @@ impl Properties {
 
     pub(super) fn read(from: &mut Reader, allowed: &[u8]) -> Result<Properties, Fault> {
         let length = from.varint()?;
-        let (from, mut all, mut seen) =
-            (&mut Reader(from.take(length as usize)?), Properties::default(), 0_u64);
+        let from = &mut Reader(from.take(length as usize)?);
+        let mut all = Properties::default();
+        let mut seen = 0_u64;
         while !from.0.is_empty() {
             let id = from.u8()?;
             let value = match id {

@@ -26,7 +26,8 @@ impl Packet {
             _ => return Ok(None),
         };
         let mut from = Reader(bytes.split_to(length).freeze());
-        let (first, _) = (from.u8()?, from.varint()?);
+        let first = from.u8()?;
+        let _ = from.varint()?;
         let packet = read(&mut from, first, version)?;
         if from.0.is_empty() {
             Ok(Some(packet))
@@ -97,7 +98,8 @@ fn read(from: &mut Reader, first: u8, version: Version) -> Result<Packet, Fault>
             packet_id(from)?,
             properties(from, version, &[SUBSCRIPTION_ID])?,
             list(from, |from| {
-                let (filter, options) = (from.text()?, from.u8()?);
+                let filter = from.text()?;
+                let options = from.u8()?;
                 let is_valid = options & 3 != 3 && options < if version == Version::V5 { 0x30 } else { 3 };
                 if is_valid { Ok((filter, options)) } else { Err(malformed("a filter has reserved options")) }
             })?,
@@ -120,7 +122,8 @@ fn read(from: &mut Reader, first: u8, version: Version) -> Result<Packet, Fault>
 }
 
 fn publish(from: &mut Reader, first: u8, version: Version) -> Result<Publish, Fault> {
-    let (qos, topic) = (first >> 1 & 3, from.text()?);
+    let qos = first >> 1 & 3;
+    let topic = from.text()?;
     let id = match qos {
         0 => 0,
         3 => return Err(malformed("there is no QoS 3")),
@@ -148,8 +151,11 @@ fn connect(from: &mut Reader) -> Result<Connect, Fault> {
         }
         _ => return Err(malformed("it does not speak MQTT")),
     };
-    let (flags, keep_alive_seconds) = (from.u8()?, from.u16()?);
-    let (has_will, qos, retain) = (flags & 4 != 0, flags >> 3 & 3, flags & 0x20 != 0);
+    let flags = from.u8()?;
+    let keep_alive_seconds = from.u16()?;
+    let has_will = flags & 4 != 0;
+    let qos = flags >> 3 & 3;
+    let retain = flags & 0x20 != 0;
     if flags & 1 != 0
         || qos == 3
         || !has_will && (qos != 0 || retain)
@@ -157,10 +163,12 @@ fn connect(from: &mut Reader) -> Result<Connect, Fault> {
     {
         return Err(malformed("the flags of CONNECT do not fit together"));
     }
-    let (own, client) = (properties(from, version, OF_CONNECT)?, from.text()?);
+    let own = properties(from, version, OF_CONNECT)?;
+    let client = from.text()?;
     let mut will = || {
-        let (properties, topic, payload) =
-            (properties(from, version, OF_WILL)?, from.text()?, from.binary()?);
+        let properties = properties(from, version, OF_WILL)?;
+        let topic = from.text()?;
+        let payload = from.binary()?;
         Ok(Publish { topic, qos, retain, properties, payload, ..Publish::default() })
     };
     let will = has_will.then(&mut will).transpose()?;

@@ -31,8 +31,9 @@ fn examples(version: Version) -> Vec<Packet> {
         payload: vec![7; 200].into(),
         ..Publish::default()
     };
-    let (properties, user, password) =
-        (only_new(vec![(SESSION_EXPIRY, Value::Number(5))]), Some("u".into()), Some("p".into()));
+    let properties = only_new(vec![(SESSION_EXPIRY, Value::Number(5))]);
+    let user = Some("u".into());
+    let password = Some("p".into());
     let connect = Connect {
         version,
         is_clean: true,

@@ -41,7 +41,8 @@ impl Packet {
             publish.write_head(to, version);
             return to.put_slice(&publish.payload);
         }
-        let (none, is_new) = (Properties::default(), version == Version::V5);
+        let none = Properties::default();
+        let is_new = version == Version::V5;
         let begin = |to: &mut BytesMut, id: &u16, properties| {
             to.put_u16(*id);
             put_properties(to, version, properties);
