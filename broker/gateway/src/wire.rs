@@ -56,7 +56,8 @@ pub fn serve<F: Future<Output = ()> + 'static>(
     (stream, caller, input): (Stream, Caller, Input),
     run: impl FnOnce(Rc<Wire>, Reader) -> F,
 ) {
-    let (clients, gateway): (Rc<Clients>, Rc<Gateway>) = (offers.get(), offers.get());
+    let clients: Rc<Clients> = offers.get();
+    let gateway: Rc<Gateway> = offers.get();
     let user = User::new(&gateway.shard, caller);
     let is_websocket = input.websocket.is_some();
     let wire = Rc::new(Wire {

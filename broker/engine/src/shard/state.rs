@@ -255,7 +255,7 @@ impl Shard {
         look(&table.borrow())
     }
 
-    /// Brings a table up to date. All cores have the same entries, so only one logs those that are unreadable.
+    /// Brings a table up to date. All cores have the same entries, so only one logs the unreadable ones.
     pub(crate) fn update_entries(&self, table: &mut AnyTable) -> Vec<Change<dyn Any>> {
         let changes =
             self.with_settings(ByBroker, |settings| table.update(settings, &self.changed_keys.borrow()));

@@ -83,13 +83,19 @@ pub async fn subscribe(
         hub.catch_up().await;
     }
     session.send(&Packet::Answers(Kind::SubAck, id, codes));
-    for search in searches {
-        session.searches.borrow_mut().retain(|earlier| earlier.filter != search.filter);
-        session.searches.borrow_mut().push(search);
-    }
+    add_searches(session, searches);
     session.is_paused.set(false);
     inbox.changed.notify_all();
     Ok(())
+}
+
+/// Each search replaces an earlier one for its filter.
+fn add_searches(session: &Session, new: Vec<Search>) {
+    let mut searches = session.searches.borrow_mut();
+    for search in new {
+        searches.retain(|earlier| earlier.filter != search.filter);
+        searches.push(search);
+    }
 }
 
 fn refuse(session: &Session, fault: &Fault) -> u8 {

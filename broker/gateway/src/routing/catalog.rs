@@ -76,8 +76,8 @@ impl Catalog {
         }
     }
 
-    /// Fails if an unreadable entry has this prefix, and `is_meant` accepts the rest of its key. Only the log names
-    /// the key, because the client may lack the permission to see it.
+    /// Fails if an unreadable entry has this prefix, and `is_meant` accepts the rest of its key. Only the log
+    /// has the key, because the client may lack the permission to see it.
     fn check_readable(&self, prefix: &str, is_meant: &dyn Fn(&str) -> bool) -> Result<(), Refusal> {
         if self.unreadable.iter().any(|key| key.strip_prefix(prefix).is_some_and(is_meant)) {
             let kind = prefix.trim_end_matches('.');

@@ -3,10 +3,10 @@
 //!
 //! The store, its last point and a restore are `entries` in the settings of the cluster. Each shard follows
 //! them (`registry`, `tasks`), uploads the logs that it leads (`uploads`), and moves their start
-//! (`retention`). One node (`supervisor`) makes the restore points (`points`): it asks all shards (`requests`)
-//! for their share (`drafts`, `journaling`). That node also deletes unused objects, and leads a restore
-//! (`restores`, `preparation`), for which each shard imports its partitions (`importing`). Operators reach
-//! all of this through `administration` and `status`.
+//! (`retention`). One node (`supervisor`) writes the restore points (`points`): it asks all shards
+//! (`requests`) for their share (`drafts`, `journaling`). That node also deletes unused objects, and leads a
+//! restore (`restores`, `preparation`), for which each shard imports its partitions (`importing`). Operators
+//! reach all of this through `administration` and `status`.
 //!
 //! Invariant: no producer and no local read waits for the store. Tested by
 //! `an_outage_delays_no_producer_and_no_local_reader`.
