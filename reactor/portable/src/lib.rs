@@ -5,6 +5,7 @@
 //! simulation. Where there is no reactor, the client takes them from [`system`].
 #![forbid(unsafe_code)]
 
+pub mod cold;
 mod instant;
 mod latencies;
 pub mod mailbox;
