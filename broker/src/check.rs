@@ -19,6 +19,7 @@ use ringlog_broker_base::metadata::quorum_file::{QUORUM_FILE, QuorumFile};
 use ringlog_broker_base::metadata::starts_file::STARTS_FILE;
 use ringlog_broker_base::metadata::stopped_file::STOPPED_FILE;
 use ringlog_broker_base::metadata::topic::METADATA_TOPIC_ID;
+use ringlog_reactor::cold::ColdCollect;
 
 use crate::node::{LOCK_NAME, find_folders};
 
@@ -172,7 +173,7 @@ async fn check_storage(
     progress: &mut dyn FnMut(CheckProgress),
 ) {
     let Metadata { node, .. } = metadata;
-    found.topics = node.hosted.iter().map(|topic| (topic.id, topic.name.clone())).collect();
+    found.topics = node.hosted.iter().map(|topic| (topic.id, topic.name.clone())).collect_cold();
     let data_dir = found.data_dir.clone();
     let known = node.known();
     let checked = async {

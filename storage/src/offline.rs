@@ -5,6 +5,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use ringlog_reactor::cold::ColdCollect;
 
 use crate::check::Known;
 use crate::config::StoreConfig;
@@ -74,7 +75,7 @@ impl OfflineStore {
         let (spec, shared) = (state.spec.clone(), self.shared.clone());
         let partition = Rc::new(Partition::read_only(spec, &state.point, &state.sealed, shared));
         if !state.is_quarantined() {
-            let only = BTreeMap::from([(id, Rc::clone(&partition))]);
+            let only: BTreeMap<_, _> = [(id, Rc::clone(&partition))].into_iter().collect_cold();
             read_journals(&self.survey.journals, &self.survey.plan, &only, &mut RecoverySummary::default())
                 .await?;
         }

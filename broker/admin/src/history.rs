@@ -14,6 +14,7 @@ use std::ops::Range;
 
 use ringlog_broker_base::limits::{HISTORY_NAMES, HISTORY_TIERS, MAX_HISTORY_BYTES};
 use ringlog_broker_http::figures::{BUCKETS, Line, Slot, Subject, Window};
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 
 /// Rates of records in, bytes in and bytes out.
 pub type TopicRow = [f32; 3];
@@ -52,14 +53,14 @@ pub struct History {
 /// Keeps the rows with the largest figures.
 fn busiest<const N: usize>(rows: impl Iterator<Item = (u64, [f32; N])>) -> Rows<N> {
     let mut rows = Vec::from_iter(rows.filter(|(_, row)| *row != [0.0; N]));
-    rows.sort_unstable_by(|(_, one), (_, other)| other.iter().sum::<f32>().total_cmp(&one.iter().sum()));
+    rows.sort_cold_by(|(_, one), (_, other)| other.iter().sum::<f32>().total_cmp(&one.iter().sum()));
     rows.truncate(HISTORY_NAMES);
-    rows.sort_unstable_by_key(|(name, _)| *name);
+    rows.sort_cold_by_key(|(name, _)| *name);
     rows.into()
 }
 
 fn combined<const N: usize>(old: &Rows<N>, new: &Rows<N>, combine: impl Fn(f32, f32) -> f32) -> Rows<N> {
-    let mut pairs = BTreeMap::from_iter(old.iter().map(|(name, row)| (*name, (*row, [0.0; N]))));
+    let mut pairs: BTreeMap<_, _> = old.iter().map(|(name, row)| (*name, (*row, [0.0; N]))).collect_cold();
     for (name, row) in new {
         pairs.entry(*name).or_insert(([0.0; N], [0.0; N])).1 = *row;
     }

@@ -19,6 +19,7 @@ use ringlog_broker_engine::ops::backlogs;
 use ringlog_broker_engine::ops::owners::{locate, logs_on};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_replication::backlog::{Backlog, Reader};
 use ringlog_storage::PartitionId;
 
@@ -111,7 +112,7 @@ pub async fn measure_all(cores: &Cores, before: &Lags) -> Option<Lags> {
     for core in 0..cores.count() {
         groups.extend(cores.call(core, copy_groups).await?);
     }
-    let offsets = BTreeSet::from_iter(groups.iter().flat_map(|group| &group.offsets).copied());
+    let offsets: BTreeSet<_> = groups.iter().flat_map(|group| &group.offsets).copied().collect_cold();
     let reader = |key @ (id, offset): (PartitionId, i64)| Reader {
         partition: cluster_id(id),
         offset,
@@ -133,9 +134,9 @@ fn waits(
         let known = before.get(&group.name);
         let left = group.offsets.iter().filter(|key| backlogs.get(key).is_some_and(|it| it.next < it.end));
         let since = left.map(|key| (*key, known.and_then(|known| known.get(key).copied()).unwrap_or(now)));
-        (group.name.clone(), since.collect())
+        (group.name.clone(), since.collect_cold())
     };
-    groups.iter().filter(|group| group.members > 0).map(of_group).collect()
+    groups.iter().filter(|group| group.members > 0).map(of_group).collect_cold()
 }
 
 /// Runs on a core. A log that cannot be read now has no groups.
@@ -180,7 +181,7 @@ fn sum(
     waits: &Waits,
 ) -> BTreeMap<String, GroupLag> {
     // Groups with members keep their names first.
-    groups.sort_by_cached_key(|group| (Reverse(group.members > 0), group.name.clone()));
+    groups.sort_cold_by_key(|group| (Reverse(group.members > 0), group.name.clone()));
     let mut all: BTreeMap<String, GroupLag> = BTreeMap::new();
     for (place, Committed { name, members, epoch, offsets, is_new }) in groups.into_iter().enumerate() {
         let waits = waits.get(&name);

@@ -11,6 +11,7 @@ use ringlog_broker_base::limits::{
 use ringlog_broker_base::meters::{Traffic, Transferred};
 use ringlog_broker_http::figures::{BUCKETS, Client, Disk, Mirror, Present, Question, Reader, Remote, Topic};
 use ringlog_reactor::Latencies;
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_reactor::mailbox::Receiver;
 use tokio::time::timeout;
 
@@ -213,7 +214,7 @@ fn outline(all: &Snapshot) -> Present {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         uptime: all.stage.times().0.elapsed().unwrap_or_default().as_secs_f64(),
         alarms: top::alarms_of_cores(all),
-        quarantined: quarantined.filter_map(|id| Some(all.topic(*id)?.to_owned())).collect(),
+        quarantined: quarantined.filter_map(|id| Some(all.topic(*id)?.to_owned())).collect_cold(),
         certificates: certificates
             .map(|(file, valid)| (file.display().to_string(), *valid.start(), *valid.end()))
             .collect(),
@@ -225,7 +226,7 @@ fn outline(all: &Snapshot) -> Present {
         mirrors: mirrors(all),
         remote: metrics::remote::problems(all)
             .map(|problems| Remote { problems, point_age: metrics::remote::point_age(all, true) }),
-        topics: metrics::topics(all).map(stored).collect(),
+        topics: metrics::topics(all).map(stored).collect_cold(),
         ..Present::default()
     }
 }
@@ -233,7 +234,8 @@ fn outline(all: &Snapshot) -> Present {
 fn mirrors(all: &Snapshot) -> BTreeMap<String, Mirror> {
     let with_problems =
         |(name, problems): (&String, usize)| (name.clone(), Mirror { problems, ..Mirror::default() });
-    let mut mirrors = BTreeMap::from_iter(metrics::mirror_problems(all).into_iter().map(with_problems));
+    let mut mirrors: BTreeMap<_, _> =
+        metrics::mirror_problems(all).into_iter().map(with_problems).collect_cold();
     for ((name, _), lag) in metrics::mirror_lags(all) {
         let mirror = mirrors.entry(name.to_owned()).or_default();
         (mirror.stopped, mirror.lag_seconds) =
@@ -243,7 +245,8 @@ fn mirrors(all: &Snapshot) -> BTreeMap<String, Mirror> {
 }
 
 fn counters(all: &Snapshot) -> Counters {
-    let topics = metrics::topics(all).map(|(name, sum)| (name.to_owned(), (sum.traffic, None))).collect();
+    let topics =
+        metrics::topics(all).map(|(name, sum)| (name.to_owned(), (sum.traffic, None))).collect_cold();
     let mut counters = Counters { topics, ..Counters::default() };
     for (number, core) in all.cores() {
         counters.busy.push(core.activity.busy);
@@ -268,7 +271,7 @@ fn clients(all: &Snapshot, before: &Counters, seconds: f64) -> Vec<Client> {
         }
     }
     let mut sums = Vec::from_iter(sums);
-    sums.sort_by(|(_, one), (_, other)| (other.1 + other.2).total_cmp(&(one.1 + one.2)));
+    sums.sort_cold_by(|(_, one), (_, other)| (other.1 + other.2).total_cmp(&(one.1 + one.2)));
     let busiest = sums.into_iter().take(MAX_CONSOLE_CLIENTS);
     Vec::from_iter(busiest.map(|((id, user, host, listener), (connections, bytes_in, bytes_out))| Client {
         id: id.clone(),

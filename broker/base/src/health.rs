@@ -8,6 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{Attention, Instant, now};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_replication::quorum::voter::NodeId;
@@ -122,7 +123,7 @@ impl NodeHealth {
         let others = others.iter().filter(|(_, (at, _))| self.is_fresh(*at));
         let all =
             others.map(|(node, (_, symptoms))| (*node, symptoms.clone())).chain([(self.node, self.own())]);
-        all.collect()
+        all.collect_cold()
     }
 
     /// Whether another node says how it is. One of an earlier release does not.

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+use ringlog_reactor::cold::ColdCollect;
+
 /// The next offsets of a reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cursor {
@@ -50,7 +52,8 @@ fn parse(text: &str) -> Option<Cursor> {
         };
         Some((partition, offset.parse().ok().filter(|offset| *offset >= 0)?))
     };
-    let offsets = (0..).zip(offsets.split('.')).map(offset).collect::<Option<_>>()?;
+    let offsets = (0..).zip(offsets.split('.')).map(offset).collect::<Option<Vec<_>>>()?;
+    let offsets = offsets.into_iter().collect_cold();
     Some(Cursor { topic_id: u64::from_str_radix(topic_id, 16).ok()?, has_all, offsets })
 }
 

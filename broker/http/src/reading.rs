@@ -11,6 +11,7 @@ use ringlog_broker_base::limits::HTTP_REQUEST_WITHIN;
 use ringlog_client::{
     AdminError, Client, ConsumedRecord, Consumer, ConsumerEvent, Header, Position, TopicInfo,
 };
+use ringlog_reactor::cold::ColdCollect;
 use tokio::time::{Instant, timeout};
 
 use crate::call::Call;
@@ -66,7 +67,8 @@ impl Reading {
         let (query, name) = (&call.query, call.part("topic"));
         let filters = query.all("filter").map(str::parse).collect::<Result<_, _>>();
         let filters = filters.map_err(|why| Problem::invalid(format!("`filter`: {why}")))?;
-        let chosen = BTreeSet::from_iter(position::parse_partitions(query.all("partition"))?);
+        let chosen: BTreeSet<_> =
+            position::parse_partitions(query.all("partition"))?.into_iter().collect_cold();
         let from = query.get("from", position::parse)?.unwrap_or(Place::At(usual));
         let is_committed = query.switch("committed")?;
         let decoder = decoder(call)?;
@@ -75,7 +77,7 @@ impl Reading {
         let topic = find_topic(&client, name, cursor.as_ref()).await?;
         let has_all = cursor.as_ref().map_or(chosen.is_empty(), |cursor| cursor.has_all);
         let mut partitions =
-            cursor.as_ref().map_or(chosen, |cursor| cursor.offsets.keys().copied().collect());
+            cursor.as_ref().map_or(chosen, |cursor| cursor.offsets.keys().copied().collect_cold());
         if has_all {
             partitions.extend(0..topic.partitions.len() as u32);
         }
@@ -89,15 +91,15 @@ impl Reading {
         let stable_ends =
             if is_committed { stable_ends(&client, name, &partitions).await? } else { BTreeMap::new() };
         let offsets = match cursor {
-            Some(cursor) => {
-                partitions.iter().map(|&one| (one, cursor.offsets.get(&one).copied().unwrap_or(0))).collect()
-            }
+            Some(cursor) => partitions
+                .iter()
+                .map(|&one| (one, cursor.offsets.get(&one).copied().unwrap_or(0)))
+                .collect_cold(),
             None => {
                 let all = partitions.iter().copied().collect();
                 let found = from.find_all(&client.admin(), name, all, HTTP_REQUEST_WITHIN / 3).await?;
-                let mut offsets = BTreeMap::from_iter(
-                    found.into_iter().map(|(partition, found)| (partition, found.offset)),
-                );
+                let mut offsets: BTreeMap<_, _> =
+                    found.into_iter().map(|(partition, found)| (partition, found.offset)).collect_cold();
                 // A later start would deliver a part of a transaction.
                 offsets.extend(stable_ends.iter().filter(|_| from == Place::At(Position::End)));
                 offsets
@@ -249,7 +251,7 @@ async fn stable_ends(
 ) -> Result<BTreeMap<u32, i64>, Problem> {
     let consumer = client.consumer(topic).partitions(partitions.iter().copied()).read_committed();
     let consumer = consumer.from(Position::End).build().await?;
-    Ok(partitions.iter().filter_map(|one| Some((*one, consumer.position(*one)?))).collect())
+    Ok(partitions.iter().filter_map(|one| Some((*one, consumer.position(*one)?))).collect_cold())
 }
 
 /// About the memory of a record.

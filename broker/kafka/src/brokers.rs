@@ -8,6 +8,7 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::BrokerId;
 use ringlog_kafka::reply::text;
+use ringlog_reactor::cold::ColdCollect;
 
 /// A broker that Kafka's clients can reach.
 #[derive(Clone, Debug)]
@@ -47,7 +48,7 @@ impl Brokers {
         let nodes = match Layout::of(shard) {
             None => entry(own, shard.node().addresses.of(listener), &shard.security().node().config.rack)
                 .into_iter()
-                .collect(),
+                .collect_cold(),
             Some(layout) => {
                 // Without contact, this node does not know who runs, and its clients need the others.
                 let is_down = |node: &&u32| **node != own && !layout.is_active(**node) && shard.has_contact();
@@ -57,7 +58,7 @@ impl Brokers {
                     .filter_map(|(node, known)| {
                         entry(*node, known.info.address(listener), known.info.place().rack)
                     })
-                    .collect()
+                    .collect_cold()
             }
         };
         Brokers { nodes, down }

@@ -8,6 +8,7 @@ use ringlog_broker_http::position::{self, Place};
 use ringlog_client::{
     Admin, AdminError, Client, ConsumeError, Consumer, OffsetInfo, OffsetReset, Position, TopicInfo, block_on,
 };
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::say;
 use ringlog_reactor::units::parse_duration;
 
@@ -223,7 +224,7 @@ async fn find_starts(admin: &Admin, args: &ConsumeArgs) -> Result<Vec<(u32, i64)
 fn wanted_partitions(topic: &TopicInfo, args: &ConsumeArgs) -> Vec<u32> {
     match args.partition.is_empty() {
         true => topic.partitions.iter().map(|info| info.partition).collect(),
-        false => args.partition.iter().copied().collect::<BTreeSet<_>>().into_iter().collect(),
+        false => args.partition.iter().copied().collect_cold::<BTreeSet<_>>().into_iter().collect(),
     }
 }
 

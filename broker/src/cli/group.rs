@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use ringlog_broker_http::describe::group::{self, Described, Description, PartitionLine, is_queue, reader};
 use ringlog_broker_http::position::{self, Place};
 use ringlog_client::{Admin, AdminError, ErrorCode, OffsetInfo, block_on};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
 
@@ -205,7 +206,7 @@ fn explain(admin: &Admin, name: &str, error: AdminError) -> Failure {
         return Failure::said(error);
     }
     let members = block_on(admin.group(name)).map(|group| group.members).unwrap_or_default();
-    let names: BTreeSet<String> = members.iter().map(reader).collect();
+    let names: BTreeSet<String> = members.iter().map(reader).collect_cold();
     match names.is_empty() {
         true => Failure::said(error),
         false => Failure::said(format!(

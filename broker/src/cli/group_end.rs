@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ringlog_broker_http::position::Place;
 use ringlog_client::{AdminError, Client, ConsumedRecord, Position, block_on_timeout};
+use ringlog_reactor::cold::ColdCollect;
 
 use super::consume::{ConsumeArgs, patience};
 
@@ -81,7 +82,7 @@ impl<'a> GroupEnd<'a> {
 
     /// Passes offsets that a group is never given: markers, and records that were aborted or compacted.
     async fn pass_gaps(&mut self) -> Option<()> {
-        let mut unknown: BTreeSet<u32> = self.open.keys().copied().collect();
+        let mut unknown: BTreeSet<u32> = self.open.keys().copied().collect_cold();
         let starts = self.open.iter().map(|(partition, range)| (*partition, range.start));
         let reader = self.client.consumer(&self.args.topic).partitions(unknown.clone()).from_offsets(starts);
         let reader = if self.args.committed { reader.read_committed() } else { reader };

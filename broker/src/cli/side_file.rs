@@ -14,6 +14,7 @@ use ringlog_client::{ConsumedRecord, Header};
 use ringlog_protocol::batch::{BatchHeader, Compression, Marker, RecordIter, records_section};
 use ringlog_protocol::codec;
 use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
+use ringlog_reactor::cold::ColdSort;
 use ringlog_reactor::say;
 use ringlog_storage::format::FormatError;
 use ringlog_storage::format::side_file::{SideFileHeader, SideFileReader, SideItem};
@@ -151,7 +152,7 @@ fn list(data: &Path, as_json: bool, output: &mut Output) -> Result<bool, Failure
             Err(failure) => say!("ringlog: {}", failure.words()),
         }
     }
-    files.sort_by_key(|(path, header)| (header.kept_at_ms, *path));
+    files.sort_cold_by_key(|(path, header)| (header.kept_at_ms, *path));
     if as_json {
         let rows = files.iter().map(|(path, header)| {
             json!({

@@ -6,6 +6,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use ringlog_reactor::cold::ColdCollect;
+
 use super::line::Line;
 
 /// The files under `/sys`.
@@ -24,7 +26,9 @@ fn chosen(path: impl AsRef<Path>) -> Option<String> {
 /// The names in a directory that begin with `prefix`, without it.
 fn names(dir: impl AsRef<Path>, prefix: &str) -> BTreeSet<String> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.filter_map(|entry| Some(entry.file_name().to_str()?.strip_prefix(prefix)?.to_owned())).collect()
+    entries
+        .filter_map(|entry| Some(entry.file_name().to_str()?.strip_prefix(prefix)?.to_owned()))
+        .collect_cold()
 }
 
 /// The major and the minor number of the device with this directory, as makedev(3) joins them.
@@ -60,13 +64,14 @@ impl Sysfs {
     fn siblings(&self, cpus: &[usize]) -> Option<Line> {
         const WHAT: &str = "sibling threads";
         let core_of = |cpu: &usize| read(self.cpu(*cpu).join("topology/thread_siblings_list"));
-        let cores =
-            cpus.iter().map(core_of).collect::<Option<BTreeSet<_>>>().filter(|all| !all.is_empty())?;
+        let lists = cpus.iter().map(core_of).collect::<Option<Vec<_>>>().filter(|all| !all.is_empty())?;
+        let cores: BTreeSet<_> = lists.into_iter().collect_cold();
         if cores.len() == cpus.len() {
             return Some(Line::ok(WHAT, "no two shards share a physical core"));
         }
         let first = cores.iter().filter_map(|list| list.split([',', '-']).next()?.parse::<usize>().ok());
-        let first = Vec::from_iter(BTreeSet::from_iter(first).iter().map(usize::to_string)).join(",");
+        let first: BTreeSet<_> = first.collect_cold();
+        let first = Vec::from_iter(first.iter().map(usize::to_string)).join(",");
         let detail = format!("{} shards share {} physical cores", cpus.len(), cores.len());
         // A single number would be a count of shards.
         let comma = if cores.len() == 1 { "," } else { "" };
@@ -79,7 +84,7 @@ impl Sysfs {
 
     fn numa(&self, cpus: &[usize]) -> Option<Line> {
         const WHAT: &str = "NUMA";
-        let nodes = BTreeSet::from_iter(cpus.iter().flat_map(|cpu| names(self.cpu(*cpu), "node")));
+        let nodes: BTreeSet<_> = cpus.iter().flat_map(|cpu| names(self.cpu(*cpu), "node")).collect_cold();
         let list = Vec::from_iter(nodes.iter().map(String::as_str)).join(", ");
         match nodes.len() {
             0 => None,

@@ -23,6 +23,7 @@ use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_control::found_cluster::Founder;
 use ringlog_broker_control::topics_of_single_node;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::net::Listener;
 use ringlog_reactor::{Task, random_u64, spawn};
 use ringlog_replication::cluster::spread::Place;
@@ -277,11 +278,11 @@ impl Member {
             data: identity.me.data,
             generation: identity.generation,
             start_id: identity.start_id,
-            listeners: listeners.map(|(name, address)| (name.to_owned(), address.to_owned())).collect(),
+            listeners: listeners.map(|(name, address)| (name.to_owned(), address.to_owned())).collect_cold(),
             shards: cores.count(),
             rack: Place { rack: &security.config.rack, machine: &security.config.machine }.to_text(),
         };
-        let damaged = damaged.into_iter().map(cluster_id).collect();
+        let damaged = damaged.into_iter().map(cluster_id).collect_cold();
         let host = Host {
             identity,
             history: introduction.history,

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_storage::{Damage, RecoverySummary};
 
 /// What a start found.
@@ -37,7 +38,7 @@ impl fmt::Display for StartSummary {
             .iter()
             .flat_map(|shard| shard.damage.iter().chain(&shard.spare_copies))
             .map(place_of)
-            .collect();
+            .collect_cold();
         let damaged = damaged.len();
         let quarantined: usize = self.recovery.iter().map(|shard| shard.quarantined.len()).sum();
         let count = |number: usize, noun| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });

@@ -26,6 +26,7 @@ use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_control::local_topics::settings;
 use ringlog_broker_control::log_entries::entries;
 use ringlog_protocol::batch::BatchHeader;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{CoreConfig, fs};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::spread::{MIN_IN_SYNC_RACKS, min_racks};
@@ -142,7 +143,7 @@ pub async fn look(data_dir: &Path, accepts_loss: bool) -> Result<Remains, Recove
     }
     let store = OfflineStore::open(data_dir, &metadata.node.known()).await?;
     let known = last_state(&store, &founding, &metadata, &mut remains).await?;
-    let logs: BTreeMap<PartitionId, OfflineLog> = store.logs().map(|log| (log.id, log)).collect();
+    let logs: BTreeMap<PartitionId, OfflineLog> = store.logs().map(|log| (log.id, log)).collect_cold();
     remains.describe(&known, &logs);
     if accepts_loss {
         let mut remnants = BTreeMap::new();

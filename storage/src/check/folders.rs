@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use ringlog_reactor::cold::ColdCollect;
+
 use super::report::{CheckReport, Known};
 use crate::config::PreviousGeneration;
 use crate::error::RecoveryError;
@@ -73,13 +75,13 @@ async fn look_at_topics(
     report: &mut CheckReport,
 ) -> Result<(), RecoveryError> {
     let deleted: BTreeSet<PathBuf> =
-        known.deleted.iter().map(|(name, id)| layout::topic_dir(data_dir, name, *id)).collect();
+        known.deleted.iter().map(|(name, id)| layout::topic_dir(data_dir, name, *id)).collect_cold();
     let known: BTreeSet<PathBuf> = known
         .partitions
         .iter()
         .map(|spec| layout::partition_dir(data_dir, &spec.topic_name, spec.id))
-        .collect();
-    let topics: BTreeSet<&Path> = known.iter().filter_map(|partition| partition.parent()).collect();
+        .collect_cold();
+    let topics: BTreeSet<&Path> = known.iter().filter_map(|partition| partition.parent()).collect_cold();
     for (topic, _) in list(&layout::topics_dir(data_dir)).await? {
         if deleted.contains(&topic) {
             report.note(topic, "a folder of a deleted topic", "a start removes it");

@@ -19,6 +19,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::fs::{self, File, OpenOptions};
 use ringlog_reactor::marks::reached;
 
@@ -45,7 +46,7 @@ pub(crate) async fn make(
     fs::kind(&shared.data_dir).await.map_err(StoreError::io("looking for", &*shared.data_dir))?;
     make_entries(shared, &lacking).await?;
     let topics: BTreeSet<_> =
-        lacking.iter().filter_map(|partition| partition.dir().parent().map(Path::to_path_buf)).collect();
+        lacking.iter().filter_map(|partition| partition.dir().parent().map(Path::to_path_buf)).collect_cold();
     for topic in &topics {
         shared.descriptors.sync_dir(topic).await.map_err(StoreError::io(SYNCING, topic))?;
     }

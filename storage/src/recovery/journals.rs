@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
+use ringlog_reactor::cold::ColdSort;
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
 use ringlog_reactor::marks::{mutant, reached};
 
@@ -154,7 +155,7 @@ impl OldJournal {
     /// Reports files that are missing or too short. All files have the same length, and are numbered from 0
     /// before the first frame is written.
     fn find_cut(&mut self, files: &mut [FoundFile], summary: &mut RecoverySummary) {
-        files.sort_unstable_by_key(|file| file.number);
+        files.sort_cold_by_key(|file| file.number);
         let usual = files.iter().filter_map(|file| file.stated).max();
         for file in files.iter().filter(|file| file.is_readable) {
             let made = file.stated.or(usual).unwrap_or(u64::MAX);

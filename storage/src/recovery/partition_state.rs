@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use bytes::BytesMut;
 use ringlog_protocol::TopicName;
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_reactor::fs::{self, DirEntry, File, Kind, OpenOptions};
 use ringlog_reactor::marks::{mutant, reached};
 
@@ -198,7 +199,7 @@ impl Folders {
             .iter()
             .map(|state| (state.spec.id.topic, &state.spec.topic_name))
             .map(|(topic, name)| (topic, layout::topic_dir(&config.data_dir, name, topic)))
-            .collect();
+            .collect_cold();
         for (topic, dir) in topics {
             for (path, entry) in list(&dir).await? {
                 let id_of = |label| PartitionId::with_label(topic, label);
@@ -277,7 +278,7 @@ fn known_points(journals: &Journals) -> BTreeMap<PartitionId, (usize, &Partition
     let all = journals.journals.iter().enumerate();
     let points =
         all.flat_map(|(at, journal)| journal.checkpoint.partitions.iter().map(move |point| (at, point)));
-    points.map(|(at, point)| (point.id, (at, point))).collect()
+    points.map(|(at, point)| (point.id, (at, point))).collect_cold()
 }
 
 impl PartitionState {
@@ -338,7 +339,7 @@ impl PartitionState {
                 None => {}
             }
         }
-        self.found.sort_unstable_by_key(|found| found.base_offset);
+        self.found.sort_cold_by_key(|found| found.base_offset);
         self.sort_found();
         Ok(has_files)
     }

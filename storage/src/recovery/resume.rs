@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use bytes::BufMut;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{aligned, random_u64};
@@ -100,7 +101,7 @@ async fn number_files(dir: &Path) -> Result<Vec<(PathBuf, u64)>, RecoveryError> 
     let numbered =
         entries.filter_map(|(path, file)| Some((layout::journal_file_number(&file.name)?, (path, file.len))));
     let mut files = Vec::new();
-    for (number, (path, bytes)) in (0..).zip(numbered.collect::<BTreeMap<_, _>>().into_values()) {
+    for (number, (path, bytes)) in (0..).zip(numbered.collect_cold::<BTreeMap<_, _>>().into_values()) {
         let wanted = layout::journal_file(dir, number);
         if path != wanted {
             fs::rename(&path, &wanted).await.map_err(StoreError::io("renaming", path))?;
@@ -132,7 +133,7 @@ async fn keep_frames(
         used: used.collect(),
         position: last.offset + frame_bytes(journal, last).await?,
         journal_from: journal.checkpoint.journal_from,
-        departed: named.filter(|id| !partitions.contains_key(id)).collect(),
+        departed: named.filter(|id| !partitions.contains_key(id)).collect_cold(),
         ..ResumedJournal::default()
     })
 }

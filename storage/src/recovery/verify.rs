@@ -14,6 +14,7 @@ use crate::format::segment_commit::SegmentCommit;
 use crate::types::PartitionId;
 
 use bytes::Bytes;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::{mutant, reached};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -69,7 +70,8 @@ pub(super) async fn verify(
     // This includes the partitions of other shards, because every shard must find the same damage.
     let known = journals.journals.iter().flat_map(|journal| &journal.checkpoint.partitions);
     let own = states.values().map(|state| &state.point);
-    let mut tracked: BTreeMap<_, _> = known.chain(own).map(|point| (point.id, Tracked::of(point))).collect();
+    let mut tracked: BTreeMap<_, _> =
+        known.chain(own).map(|point| (point.id, Tracked::of(point))).collect_cold();
     for state in states.values().filter(|state| state.spec.config.is_replicated) {
         tracked.entry(state.spec.id).and_modify(|tracked| tracked.may_be_cut = true);
     }
@@ -79,8 +81,8 @@ pub(super) async fn verify(
     for (number, journal) in journals.journals.iter().enumerate() {
         frames.push(verifier.journal(number, journal, &mut torn).await?);
     }
-    let ends = verifier.tracked.iter().map(|(id, tracked)| (*id, tracked.end)).collect();
-    let cuts = verifier.tracked.iter().map(|(id, tracked)| (*id, tracked.last_cut)).collect();
+    let ends = verifier.tracked.iter().map(|(id, tracked)| (*id, tracked.end)).collect_cold();
+    let cuts = verifier.tracked.iter().map(|(id, tracked)| (*id, tracked.last_cut)).collect_cold();
     Ok(Plan { frames, torn, ends, cuts, followed_cuts: verifier.followed_cuts, foreign: verifier.foreign })
 }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use ringlog_reactor::cold::ColdCollect;
+
 use crate::error::StoreError;
 use crate::flush::checkpoint::{checkpoint_starts, flush_these, sync_all};
 use crate::partition::Partition;
@@ -25,7 +27,7 @@ impl Store {
             // A checkpoint must name a start that is in its segments, so these get the records first.
             let unflushed = starts.iter().filter(|(partition, to)| partition.advance_start(*to) < *to);
             let unflushed: BTreeMap<_, _> =
-                unflushed.map(|(partition, _)| (partition.id(), Rc::clone(partition))).collect();
+                unflushed.map(|(partition, _)| (partition.id(), Rc::clone(partition))).collect_cold();
             flush_these(inner, unflushed.values().cloned().collect()).await?;
             sync_all(unflushed.values()).await?;
             for (partition, to) in starts {

@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::rc::Rc;
 
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{boxed, fs, spawn};
 
@@ -118,7 +119,7 @@ async fn resume(inner: &Inner, resumed: ResumedJournal) -> Result<Vec<u32>, Stor
         inner.committer.files.add(files::open_recycled(&path).await?);
     }
     inner.flusher.journal_from.set(journal_from);
-    inner.flusher.departed.replace(departed.into_iter().map(|id| (id, last)).collect());
+    inner.flusher.departed.replace(departed.into_iter().map(|id| (id, last)).collect_cold());
     let partitions = inner.partitions.borrow();
     let unflushed: Vec<_> =
         partitions.values().filter(|partition| partition.has_unflushed()).cloned().collect();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use ringlog_broker_offsite::remote::registry::{Figures, TopicReport};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_remote::objects::{CALLS, Usage};
 
@@ -43,7 +44,7 @@ pub fn calls(all: &Snapshot, to: &mut Series<'_>) {
 /// How many different things do not work on this node.
 pub fn problems(all: &Snapshot) -> Option<usize> {
     of_cores(all).next()?;
-    Some(BTreeSet::from_iter(of_cores(all).flat_map(|core| &core.problems)).len())
+    Some(of_cores(all).flat_map(|core| &core.problems).collect_cold::<BTreeSet<_>>().len())
 }
 
 /// The seconds since the newest point, or since the newest exact one, and the seconds between two points.

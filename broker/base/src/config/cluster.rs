@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::units::parse_duration;
 use ringlog_replication::leader::MAX_LAG_MS;
 
@@ -70,7 +71,7 @@ impl ClusterConfig {
     ) -> Result<Option<ClusterConfig>, ConfigError> {
         let wrong = |why: &str| Err(ConfigError::Cluster(why.to_owned()));
         let count = nodes.len();
-        let different: std::collections::BTreeSet<_> = nodes.iter().collect();
+        let different: std::collections::BTreeSet<_> = nodes.iter().collect_cold();
         match (count, node) {
             (0, None) if listen.is_none() => Ok(None),
             (0, _) => wrong("give the addresses of all nodes with --cluster"),

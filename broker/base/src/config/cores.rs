@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use ringlog_reactor::WaitPolicy;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::units::parse_duration;
 
 use super::error::ConfigError;
@@ -96,7 +97,7 @@ impl FromStr for Cores {
             }
             list.extend(first..=last);
         }
-        let distinct: BTreeSet<_> = list.iter().collect();
+        let distinct: BTreeSet<_> = list.iter().collect_cold();
         if list.is_empty() || distinct.len() != list.len() || list.len() > MAX_SHARDS {
             return Err(bad());
         }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::Arg;
+use ringlog_reactor::cold::ColdSort;
 
 use super::sources::flags;
 use super::variables::variable_of;
@@ -31,7 +32,7 @@ fn tables() -> String {
     let (flags, mut text, mut last) = (flags(), String::new(), None);
     let mut shown = Vec::from_iter(flags.get_arguments().filter(|flag| !flag.is_hide_set()));
     let headings = Vec::from_iter(shown.iter().map(|flag| flag.get_help_heading()));
-    shown.sort_by_key(|flag| headings.iter().position(|heading| *heading == flag.get_help_heading()));
+    shown.sort_cold_by_key(|flag| headings.iter().position(|heading| *heading == flag.get_help_heading()));
     for flag in shown {
         let heading = flag.get_help_heading().unwrap_or("Broker");
         if last.replace(heading) != Some(heading) {

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Id};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::small_file;
 use toml::{Table, Value};
 
@@ -59,7 +60,7 @@ impl Settings {
         variables: impl Iterator<Item = (OsString, OsString)>,
     ) -> Result<(Settings, Vec<Unknown>), ConfigError> {
         let (mut settings, mut unknown) = (Settings::default(), Vec::new());
-        let variables = BTreeMap::from_iter(variables);
+        let variables: BTreeMap<_, _> = variables.collect_cold();
         settings.add_defaults(&variables)?;
         if let Some(path) = file {
             let keys = settings.add_table(&read_table(path)?).map_err(|message| in_file(path, message))?;
@@ -110,7 +111,7 @@ impl Settings {
     pub(super) fn add_table(&mut self, table: &Table) -> Result<Vec<String>, String> {
         let mut unknown = Vec::new();
         // In the order of the keys, so that `join` comes after `cluster`.
-        for (key, value) in BTreeMap::from_iter(table) {
+        for (key, value) in table.iter().collect_cold::<BTreeMap<_, _>>() {
             let Some(flag) = flag_of(key) else {
                 unknown.push(key.clone());
                 continue;

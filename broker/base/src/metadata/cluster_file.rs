@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use ringlog_reactor::boxed;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_security::access::{Access, Entries};
 use serde::{Deserialize, Serialize};
 
@@ -92,7 +93,7 @@ impl ClusterFile {
 
     /// A queue ends with its topic. The file may still name it until the next change of a group.
     pub fn remove_queues_of_deleted_topics(&mut self) {
-        let topics: BTreeSet<u64> = self.topics.iter().map(|topic| topic.id).collect();
+        let topics: BTreeSet<u64> = self.topics.iter().map(|topic| topic.id).collect_cold();
         self.groups.values_mut().for_each(|group| group.queues.retain(|topic, _| topics.contains(topic)));
         self.groups.retain(|_, group| *group != Group::default());
     }

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{boxed, fs};
 use ringlog_replication::cluster::settings::{REMOTE, ROUTING};
@@ -159,14 +160,14 @@ impl Metadata {
                 format!("`metadata` is of cluster {}, `cluster` of {}", node.cluster, cluster.cluster);
             return Err(MetadataError::Unlike(words));
         }
-        let hosted: BTreeSet<u64> = node.hosted.iter().map(|topic| topic.id).collect();
-        let deleting: BTreeSet<u64> = node.deleting.iter().map(|topic| topic.id).collect();
+        let hosted: BTreeSet<u64> = node.hosted.iter().map(|topic| topic.id).collect_cold();
+        let deleting: BTreeSet<u64> = node.deleting.iter().map(|topic| topic.id).collect_cold();
         cluster.topics.retain(|topic| hosted.contains(&topic.id) || !deleting.contains(&topic.id));
         if let Some(topic) = cluster.topics.iter().find(|topic| !hosted.contains(&topic.id)) {
             let words = format!("`cluster` names topic `{}`, and `metadata` does not", topic.name);
             return Err(MetadataError::Unlike(words));
         }
-        let known: BTreeSet<u64> = cluster.topics.iter().map(|topic| topic.id).collect();
+        let known: BTreeSet<u64> = cluster.topics.iter().map(|topic| topic.id).collect_cold();
         let unknown: Vec<_> = node.hosted.extract_if(.., |topic| !known.contains(&topic.id)).collect();
         for topic in unknown {
             match topic_has_files(data_dir, &topic.name, topic.id).await? {

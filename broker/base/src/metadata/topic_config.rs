@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_DECOMPRESSED_BYTES};
+use ringlog_reactor::cold::ColdSort;
 use ringlog_replication::cluster::spread::{LEADER_RACKS, MIN_IN_SYNC_RACKS};
 use ringlog_replication::levels::{self, Level};
 use ringlog_storage::limits::{MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES};
@@ -259,7 +260,7 @@ fn find_setting(key: &str) -> Result<&'static Setting, String> {
             .map(|setting| setting.key)
             .chain(COMPACTION.into_iter().chain(remote_config::KEPT).map(|(key, _)| key));
         let mut known: Vec<&str> = known.filter(|key| !is_set_by_broker(key)).collect();
-        known.sort_unstable();
+        known.sort_cold_by(Ord::cmp);
         let is_similar = |name: &&&str| key.len() <= name.len() + 2 && strsim::osa_distance(name, key) <= 2;
         let hint = known.iter().find(is_similar).map(|meant| format!(" (did you mean `{meant}`?)"));
         let hint = hint.unwrap_or_default();
@@ -347,7 +348,7 @@ pub fn describe_settings(settings: &BTreeMap<String, String>) -> Vec<Described> 
             None => Described { key, value: default, is_set: false },
         })
         .collect();
-    all.sort_unstable_by_key(|setting| setting.key);
+    all.sort_cold_by_key(|setting| setting.key);
     all
 }
 

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_reactor::wall_clock_ms;
 use ringlog_security::tls::chain::{self, Link};
 use ringlog_security::tls::{Acceptor, Authorities, Connector, Identity, as_client};
@@ -220,8 +221,8 @@ impl Certificates {
             .flat_map(|(path, links)| links.into_iter().map(move |link| (path, link.validity_ms)));
         let mut all = Vec::from_iter(all);
         // Of equal keys, the map keeps the last one.
-        all.sort_by_key(|(_, validity)| Reverse(*validity.end()));
-        all.into_iter().collect()
+        all.sort_cold_by_key(|(_, validity)| Reverse(*validity.end()));
+        all.into_iter().collect_cold()
     }
 
     /// What an operator should change.

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{Workers, boxed, fs};
 use ringlog_security::sasl::credential::{Credential, Hash, read_secret};
 use ringlog_security::sasl::jwt::KeySet;
@@ -137,7 +138,8 @@ impl Secrets {
         ports.iter().try_for_each(|read| read(&mut new))?;
         self.for_nodes = new.nodes_port(&self.certificates)?;
         let listeners = config.all_listeners().into_iter().chain([config.admin_listener()]);
-        self.for_clients = listeners.filter_map(|one| Some((one.key(), new.clients_port(&one)?))).collect();
+        self.for_clients =
+            listeners.filter_map(|one| Some((one.key(), new.clients_port(&one)?))).collect_cold();
         self.certificates = new;
         Ok(())
     }

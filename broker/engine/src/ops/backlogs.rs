@@ -10,6 +10,7 @@ use ringlog_broker_cluster::replica::backlogs::measure;
 use ringlog_broker_cluster::replica::role::{cluster_id, stored_id};
 use ringlog_broker_cluster::replica::turn::Turn;
 use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::backlog::{Backlog, Reader};
 use ringlog_storage::PartitionId;
 
@@ -51,7 +52,7 @@ pub async fn ends(
 ) -> BTreeMap<PartitionId, i64> {
     let readers = partitions.map(|id| Reader { partition: cluster_id(id), offset: i64::MAX, known: None });
     let found = find(ByBroker, shard.cores(), readers).await.unwrap_or_default();
-    found.into_iter().map(|((id, _), backlog)| (id, backlog.high_watermark)).collect()
+    found.into_iter().map(|((id, _), backlog)| (id, backlog.high_watermark)).collect_cold()
 }
 
 /// Runs on the core that owns the partitions of these readers.

@@ -7,6 +7,7 @@ use ringlog_broker_control::inside::Inside;
 use ringlog_broker_control::settings::checked;
 use ringlog_protocol::messages::{OperateReply, PartitionMove};
 use ringlog_reactor::boxed;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::cluster::placement::{Move, balanced, holds_up};
 use ringlog_replication::cluster::settings::{BALANCE_CANCELLED, BALANCING, SettingChanges};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId};
@@ -121,7 +122,8 @@ pub async fn plan_balance(
     let cluster = quorum.cluster();
     let describe = |Move { partition: id, replicas: then }| {
         let now = cluster.partitions.get(&id)?;
-        let (old, new) = (BTreeSet::from_iter(now.target()), BTreeSet::from_iter(then.iter().copied()));
+        let old: BTreeSet<_> = now.target().collect_cold();
+        let new: BTreeSet<_> = then.iter().copied().collect_cold();
         let moving = Partition { adding: &new - &old, removing: &old - &new, ..now.clone() };
         let is_shown = now.leader.is_some() && !now.target().eq(then.iter().copied());
         (is_shown && may::<to::DescribeTopic>(shard, caller, &cluster.topics[&id.topic].name))

@@ -8,6 +8,7 @@ use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::messages::ReplicaState;
 use ringlog_reactor::boxed;
+use ringlog_reactor::cold::ColdSort;
 use ringlog_storage::{Partition, PartitionId};
 
 use super::access::Allowed;
@@ -39,7 +40,7 @@ async fn on_node(shard: &Shard, topic: u64) -> Result<Vec<ReplicaState>, CoreErr
         let there = async move |shard: Rc<Shard>| on_shard(&shard, topic);
         replicas.extend(shard.cores().call(core, there).await.ok_or(CoreError::Ended(core as usize))?);
     }
-    replicas.sort_by_key(|replica| replica.partition);
+    replicas.sort_cold_by_key(|replica| replica.partition);
     Ok(replicas)
 }
 

@@ -8,6 +8,7 @@ use ringlog_broker_control::inside::Inside;
 use ringlog_broker_control::quorum::Quorum;
 use ringlog_protocol::messages::{ClusterNode, DescribeClusterReply, PartitionReplicas};
 use ringlog_reactor::boxed;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::cluster::state::{Cluster, NATIVE, Node};
 use ringlog_storage::Health;
 
@@ -182,8 +183,8 @@ pub async fn quorum(shard: &Shard, _: Allowed<to::DescribeCluster>) -> Option<Qu
     let leader = leader.filter(|_| is_current)?;
     // A voter that has never joined is not among the nodes.
     let voters = cluster.voters.iter().map(|voter| (voter.node, voter.data));
-    let all =
-        BTreeMap::from_iter(cluster.nodes.iter().map(|(node, known)| (*node, known.info.data)).chain(voters));
+    let all: BTreeMap<_, _> =
+        cluster.nodes.iter().map(|(node, known)| (*node, known.info.data)).chain(voters).collect_cold();
     let nodes = all.into_iter().map(|(node, data)| QuorumNode {
         node,
         data,

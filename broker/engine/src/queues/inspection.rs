@@ -7,6 +7,7 @@ use ringlog_broker_base::metadata::topic_config;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_queue::{Counts, Totals};
 use ringlog_reactor::boxed;
+use ringlog_reactor::cold::ColdSort;
 
 use super::administration::{known, topics_of};
 pub use super::errands::Described;
@@ -88,7 +89,7 @@ pub async fn describe(
         });
     }
     all.retain(|one| may::<to::DescribeTopic>(shard, caller, &one.topic));
-    all.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    all.sort_cold_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     Ok(all)
 }
 

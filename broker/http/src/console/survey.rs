@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::{CONSOLE_ANSWER_WITHIN, CONSOLE_FIGURES_SHARED_FOR};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::wall_clock_ms;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
@@ -47,11 +48,16 @@ pub struct Survey {
 
 /// The answers of the nodes that give one in time.
 async fn ask<T: DeserializeOwned>(console: &Console, nodes: &[u32], question: &Question) -> BTreeMap<u32, T> {
+    let answers = ask_for_json(console, nodes, question).await.into_iter();
+    answers.filter_map(|(node, json)| Some((node, serde_json::from_slice(&json).ok()?))).collect_cold()
+}
+
+async fn ask_for_json(console: &Console, nodes: &[u32], question: &Question) -> Vec<(u32, Vec<u8>)> {
     let question = serde_json::to_string(question).expect("it has no map");
     let ask = async |node: u32| {
         let answer =
             timeout(CONSOLE_ANSWER_WITHIN, console.host.ask(node, question.clone())).await.ok()??;
-        Some((node, serde_json::from_slice(&answer).ok()?))
+        Some((node, answer))
     };
     join_all(nodes.iter().copied().map(ask)).await.into_iter().flatten().collect()
 }

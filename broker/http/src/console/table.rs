@@ -1,5 +1,6 @@
 //! Tables and their cells. The broker filters and sorts the rows, and cuts them into pages.
 
+use ringlog_reactor::cold::ColdSort;
 use ringlog_reactor::escape::is_special;
 use ringlog_reactor::units::grouped;
 
@@ -242,7 +243,7 @@ impl Table {
             column.link = link("sort", &format!("{}{}", if next_is_down { "-" } else { "" }, column.name));
             if is_sorted {
                 column.sorted = if is_down { "descending" } else { "ascending" };
-                self.rows.sort_by(|one, other| {
+                self.rows.sort_cold_by(|one, other| {
                     let (one, other) = if is_down { (&other[at], &one[at]) } else { (&one[at], &other[at]) };
                     one.order
                         .unwrap_or(-1.0)

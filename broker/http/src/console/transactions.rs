@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt, stream};
 use ringlog_broker_base::limits::CONSOLE_ANSWER_WITHIN;
 use ringlog_client::{Client, Position};
+use ringlog_reactor::cold::ColdCollect;
 use tokio::time::{Instant, timeout_at};
 
 const READ_AT_ONCE: usize = 16;
@@ -51,12 +52,13 @@ pub async fn marks(
         by_partition.entry(partition).or_default().insert(offset);
     }
     let of_partition = |(partition, offsets): (u32, BTreeSet<i64>)| async move {
-        let mut marks = BTreeMap::from_iter(offsets.into_iter().map(|offset| (offset, Mark::Unchecked)));
+        let mut marks: BTreeMap<_, _> =
+            offsets.into_iter().map(|offset| (offset, Mark::Unchecked)).collect_cold();
         let _is_complete = timeout_at(deadline, check(client, topic, partition, &mut marks)).await;
         Vec::from_iter(marks.into_iter().map(|(offset, mark)| ((partition, offset), mark)))
     };
     let checks = Vec::from_iter(by_partition.into_iter().map(of_partition));
-    BTreeMap::from_iter(stream::iter(checks).buffer_unordered(READ_AT_ONCE).concat().await)
+    stream::iter(checks).buffer_unordered(READ_AT_ONCE).concat().await.into_iter().collect_cold()
 }
 
 /// Gives the offsets their marks, and removes those of committed records. `None`: not all are checked.

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_reactor::wall_clock_ms;
 
 use super::survey::Survey;
@@ -133,7 +134,7 @@ impl Verdict {
         verdict.add_groups(survey);
         verdict.add_mirrors(survey);
         verdict.add_remote(survey);
-        verdict.findings.sort_by_key(|finding| Reverse(finding.state));
+        verdict.findings.sort_cold_by_key(|finding| Reverse(finding.state));
         (verdict.state, verdict.headline) = match verdict.findings.first().map(|worst| worst.state) {
             Some(State::Bad) => (State::Bad, "Not serving"),
             Some(State::Warn) => (State::Warn, "Needs attention"),
@@ -229,7 +230,8 @@ impl Verdict {
     }
 
     fn add_mirrors(&mut self, survey: &Survey) {
-        for name in BTreeSet::from_iter(survey.figures.values().flat_map(|node| node.mirrors.keys())) {
+        let names: BTreeSet<_> = survey.figures.values().flat_map(|node| node.mirrors.keys()).collect_cold();
+        for name in names {
             let parts = || survey.figures.values().filter_map(|node| node.mirrors.get(name));
             let lag = parts().map(|part| part.lag_seconds).fold(0.0, f64::max);
             let trouble = match parts().map(|part| part.stopped).sum::<u64>() {
@@ -290,7 +292,7 @@ impl Verdict {
             let text = trouble(&group, survey.readers.values());
             findings.extend(text.map(|text| (group.lag.unwrap_or_default().1, text, link)));
         }
-        findings.sort_by(|one, other| other.0.total_cmp(&one.0));
+        findings.sort_cold_by(|one, other| other.0.total_cmp(&one.0));
         let others = findings.len().saturating_sub(MOST_NAMED);
         findings.into_iter().take(MOST_NAMED).for_each(|(_, text, link)| self.add(State::Warn, &text, link));
         if others > 0 {

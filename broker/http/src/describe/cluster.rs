@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ringlog_client::{Admin, AdminError, ClusterHealth, ClusterInfo, ClusterNode};
+use ringlog_reactor::cold::ColdSort;
 use serde::Serialize;
 
 /// The state of the cluster. If its health is not known, the result says why.
@@ -129,7 +130,7 @@ impl Status {
         let is_missing = |node: &&u32| cluster.nodes.iter().all(|known| known.node != **node);
         let missing = cluster.voters.iter().filter(is_missing).map(|node| never_seen(*node));
         let mut nodes: Vec<ClusterNode> = cluster.nodes.iter().cloned().chain(missing).collect();
-        nodes.sort_unstable_by_key(|node| node.node);
+        nodes.sort_cold_by_key(|node| node.node);
         let is_sound = |node: &ClusterNode| node.is_running && !node.is_disk_full && node.out_of_sync == 0;
         let state = match cluster.controller {
             0 => State::NoQuorum,

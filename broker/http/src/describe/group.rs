@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use ringlog_client::{Admin, AdminError, ErrorCode, GroupInfo, GroupMember, Position};
+use ringlog_reactor::cold::ColdCollect;
 use serde::Serialize;
 
 use super::{has_code, lacks_topic, queue, topic};
@@ -59,9 +60,8 @@ pub enum Described {
 /// The consumer groups and the queues, by name.
 pub async fn list(admin: &Admin) -> Result<Vec<GroupLine>, AdminError> {
     // A consumer group can have taken a name that had only the settings of a queue.
-    let mut groups = BTreeMap::from_iter(
-        queue::names(admin).await?.into_iter().map(|name| (name, queue::STATE.to_owned())),
-    );
+    let mut groups: BTreeMap<_, _> =
+        queue::names(admin).await?.into_iter().map(|name| (name, queue::STATE.to_owned())).collect_cold();
     groups.extend(admin.groups().await?);
     Ok(groups.into_iter().map(|(name, state)| GroupLine { name, state }).collect())
 }
@@ -101,9 +101,9 @@ pub async fn describe_consumers(
             readers.extend(partitions.iter().map(|partition| ((topic.clone(), *partition), name.clone())));
         }
     }
-    let mut all: BTreeSet<_> = offsets.keys().chain(readers.keys()).cloned().collect();
+    let mut all: BTreeSet<_> = offsets.keys().chain(readers.keys()).cloned().collect_cold();
     // Partitions without an offset have records left too.
-    for topic in BTreeSet::from_iter(offsets.keys().map(|(topic, _)| topic)) {
+    for topic in offsets.keys().map(|(topic, _)| topic).collect_cold::<BTreeSet<_>>() {
         let count = admin.topic(topic).await.map_or(0, |found| found.partitions.len() as u32);
         all.extend((0..count).map(|partition| (topic.clone(), partition)));
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ringlog_client::{Admin, AdminError, ErrorCode, QueuePartition};
+use ringlog_reactor::cold::ColdCollect;
 use serde::Serialize;
 
 use super::has_code;
@@ -56,12 +57,12 @@ pub async fn describe(admin: &Admin, name: &str) -> Result<Description, AdminErr
         let workers = by_topic.entry(&one.topic).or_default();
         *workers = one.workers.max(*workers);
     }
-    let (workers, settings) = (by_topic.values().sum(), settings.into_iter().collect());
+
     Ok(Description {
         name: name.to_owned(),
         state: STATE,
-        workers,
-        settings,
+        workers: by_topic.values().sum(),
+        settings: settings.into_iter().collect_cold(),
         partitions: all.iter().map(line).collect(),
     })
 }

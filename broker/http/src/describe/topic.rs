@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ringlog_client::{Admin, AdminError, PartitionReplicas, ReplicaState, TopicInfo};
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_reactor::cold::ColdCollect;
 use serde::Serialize;
 
 /// A topic as `list` and `create` show it.
@@ -22,7 +23,7 @@ impl TopicLine {
             name: topic.name.to_string(),
             id: topic.id,
             partitions: topic.partitions.len(),
-            config: topic.config.iter().cloned().collect(),
+            config: topic.config.iter().cloned().collect_cold(),
         }
     }
 }

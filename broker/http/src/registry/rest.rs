@@ -8,6 +8,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use ringlog_broker_base::limits::{MAX_REGISTRY_BODY_BYTES, MAX_REGISTRY_REPLIES_BYTES};
+use ringlog_reactor::cold::ColdSort;
 use ringlog_schemas::registry::{Code, Fields, Mode, Pick, Proposal, Refusal, State, Version};
 use ringlog_security::access::Operation;
 use serde_json::{Value, json};
@@ -292,7 +293,7 @@ impl Call {
             Ok(Vec::from_iter(referrers.filter(|one| !one.is_deleted).map(|one| one.id)))
         };
         let mut ids = self.visit.current(ask).await?;
-        ids.sort_unstable();
+        ids.sort_cold_by(Ord::cmp);
         ids.dedup();
         Ok(self.page(ids).collect())
     }

@@ -17,6 +17,7 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_security::access::{Key, Operation, Pattern, Permission, ResourceKind, Rule};
 
 use crate::client::Call;
@@ -139,7 +140,7 @@ pub async fn delete(call: &Call, asked: DeleteAclsRequest) -> DeleteAclsResponse
     let matching = |filter| access.rules.iter().filter(move |rule| matches(filter, rule));
 
     if done.is_ok() {
-        let all: BTreeSet<&Rule> = asked.filters.iter().flat_map(matching).collect();
+        let all: BTreeSet<&Rule> = asked.filters.iter().flat_map(matching).collect_cold();
         done = call.change_access(all.into_iter().map(|rule| Key::Rule(rule.clone()).remove())).await;
     }
     let describe = |rule: &Rule| {

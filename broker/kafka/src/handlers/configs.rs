@@ -31,6 +31,7 @@ use ringlog_kafka::messages::{
     alter_configs_response,
 };
 use ringlog_kafka::{Code, StrBytes};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::cluster::state::KAFKA;
 
 use super::{group_configs, move_rates};
@@ -378,7 +379,7 @@ pub async fn replace(call: &Call, asked: AlterConfigsRequest) -> AlterConfigsRes
             Target::Topic(topic) => {
                 // Kafka's clients do not know our own settings, so they cannot name them.
                 let unset = topic.config.keys().filter(|key| !is_own(key)).map(|key| (key.clone(), None));
-                Vec::from_iter(BTreeMap::from_iter(unset.chain(set)))
+                Vec::from_iter(unset.chain(set).collect_cold::<BTreeMap<_, _>>())
             }
             Target::Group(group) => group_configs::replacing(call, group, set),
             Target::Cluster(_) => unreachable!("`find_target` refuses brokers"),

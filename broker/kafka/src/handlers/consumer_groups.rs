@@ -19,6 +19,7 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::random_u64;
 
 use super::group_questions::described;
@@ -133,7 +134,7 @@ fn describe_group(shard: &Shard, group: Described, version: i16) -> DescribedGro
         DescribedPartitions::default().with_topic_partitions(topics.collect())
     };
     let describe = |member: DescribedMember| {
-        let names: BTreeSet<&String> = member.topics.iter().collect();
+        let names: BTreeSet<&String> = member.topics.iter().collect_cold();
         let response = Member::default()
             .with_member_id(text(&member.id))
             .with_instance_id(member.instance.as_deref().map(text))

@@ -9,6 +9,7 @@ use ringlog_broker_engine::coordinators::groups::consumer::{HEARTBEAT, SESSION};
 use ringlog_broker_engine::ops::error::{ErrorKind, HasKind};
 use ringlog_broker_engine::queues::{administration, inspection};
 use ringlog_kafka::Code;
+use ringlog_reactor::cold::ColdCollect;
 
 use crate::client::Call;
 use crate::errors::{Refusal, refusal};
@@ -36,7 +37,7 @@ pub fn describe(call: &Call, group: &str) -> Result<Vec<Described>, Code> {
 pub fn replacing(call: &Call, group: &str, set: impl Iterator<Item = SettingChange>) -> Vec<SettingChange> {
     let present = call.shard().groups().borrow().get(group).cloned().unwrap_or_default();
     let unset = present.config.keys().filter(|key| *key != OWN).map(|key| (key.clone(), None));
-    Vec::from_iter(BTreeMap::from_iter(unset.chain(set)))
+    Vec::from_iter(unset.chain(set).collect_cold::<BTreeMap<_, _>>())
 }
 
 /// Changes settings of a group.

@@ -19,6 +19,7 @@ use ringlog_kafka::messages::metadata_response::{
 use ringlog_kafka::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
 use ringlog_kafka::reply::text;
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::Resource;
 
@@ -34,7 +35,7 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
     let creates = core.new_topics > 0 && asked.allow_auto_topic_creation;
     if creates {
         let names = asked.topics.iter().flatten().filter_map(|topic| topic.name.as_ref());
-        create_missing(call, names.map(|name| name.as_str()).collect()).await;
+        create_missing(call, names.map(|name| name.as_str()).collect_cold()).await;
     }
     let is_last_resort = call.is_last_resort();
     let (brokers, table) =

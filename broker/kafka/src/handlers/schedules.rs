@@ -14,6 +14,7 @@ use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::queues::schedule_export;
 use ringlog_kafka::Code;
 use ringlog_kafka::schedules::{Answer, Question, SourceSchedule, decode_questions, encode_answers};
+use ringlog_reactor::cold::ColdSort;
 use ringlog_security::access::Rate;
 use ringlog_storage::PartitionId;
 
@@ -40,7 +41,7 @@ pub async fn answer(call: &Call, field: Bytes) -> Bytes {
     // The cores read in turn, because they share the limit. The first question is served first, so a mirror
     // that changes the order leaves no partition out.
     let mut by_core = Vec::from_iter(by_core);
-    by_core.sort_by_key(|(_, located)| located[0].0);
+    by_core.sort_cold_by_key(|(_, located)| located[0].0);
     let mut bytes = 0;
     for (core, located) in by_core {
         let read = call.shard().cores().call(core, move |queues| read_here(queues, located, bytes)).await;

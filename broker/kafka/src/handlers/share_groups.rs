@@ -25,6 +25,7 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::reply::text;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, is_internal};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{now, wall_clock_ms};
 
 use crate::authorized_operations::allowed_on_group;
@@ -87,7 +88,11 @@ fn subscription(call: &Call, names: &[TopicName]) -> Result<BTreeSet<String>, Re
     if names.iter().map(|name| name.len()).sum::<usize>() > MAX_SUBSCRIPTION_BYTES {
         return Err(invalid("the names of the topics are too long"));
     }
-    names.iter().map(|name| Ok(call.check_describe(name.to_string())?.into_inner())).collect()
+    let mut allowed = BTreeSet::new();
+    for name in names {
+        allowed.insert(call.check_describe(name.to_string())?.into_inner());
+    }
+    Ok(allowed)
 }
 
 /// The wanted topics that exist and that the client may see. The group gets a queue on those that it may
@@ -189,8 +194,8 @@ pub async fn list(call: &Call) -> Vec<Listed> {
     let shard = call.shard();
     let with_queue =
         |(name, _): (&Arc<str>, _)| shard.groups().borrow().has_queue(name).then(|| name.to_string());
-    let mut all =
-        BTreeMap::from_iter(shard.groups().borrow().iter().filter_map(with_queue).map(|name| (name, false)));
+    let mut all: BTreeMap<_, _> =
+        shard.groups().borrow().iter().filter_map(with_queue).map(|name| (name, false)).collect_cold();
     let names =
         async |core: Rc<Core>| Vec::from_iter(core.share_members.borrow_mut().groups().keys().cloned());
     for core in 0..shard.cores().count() {

@@ -23,6 +23,7 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::request::{Request, RequestError};
 use ringlog_kafka::share::{GroupOffsets, PartitionOffsets, encode_offsets};
 use ringlog_kafka::{Code, Header, Uuid};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::wall_clock_ms;
 
 use super::share_groups::{find, for_share_groups};
@@ -56,7 +57,8 @@ async fn offsets_of(
             Err(error) if error.kind() == ErrorKind::UnknownGroup => Vec::new(),
             all => all.map_err(|error| code_of(error.kind()))?,
         };
-    let known = BTreeMap::from_iter(all.iter().map(|one| ((one.topic.as_str(), one.partition as i32), one)));
+    let known: BTreeMap<_, _> =
+        all.iter().map(|one| ((one.topic.as_str(), one.partition as i32), one)).collect_cold();
     let wanted: Vec<(&str, Vec<i32>)> = match &asked.topics {
         Some(topics) => {
             topics.iter().map(|topic| (topic.topic_name.as_str(), topic.partitions.clone())).collect()
@@ -130,7 +132,7 @@ async fn reset(
     let from = config_of(shard, group).start_at(wall_clock_ms());
     administration::create(shard, &call.caller, group, topic, from).await.map_err(|error| refusal(&error))?;
     let starts = asked.partitions.iter().map(|one| (one.partition_index as u32, one.start_offset));
-    administration::reset(shard, &call.caller, group, topic, starts.collect())
+    administration::reset(shard, &call.caller, group, topic, starts.collect_cold())
         .await
         .map_err(|error| refusal(&error))
 }

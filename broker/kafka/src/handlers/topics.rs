@@ -25,6 +25,7 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_replication::cluster::command::Refusal as Refused;
 use ringlog_replication::cluster::state::PartitionId;
 
@@ -64,7 +65,7 @@ fn read_each<T, V>(
 ) -> (Vec<Checked>, Vec<V>) {
     let (mut seen, mut refused) = (BTreeSet::new(), BTreeSet::new());
     let repeated: BTreeSet<_> =
-        topics.iter().map(&name_of).filter(|name| !seen.insert(*name)).cloned().collect();
+        topics.iter().map(&name_of).filter(|name| !seen.insert(*name)).cloned().collect_cold();
     let (mut all, mut valid) = (Vec::new(), Vec::new());
     for topic in topics {
         let name = name_of(&topic).clone();
@@ -109,7 +110,7 @@ fn check_new(shard: &Shard, asked: &CreatableTopic) -> Result<(), Refusal> {
             ));
         }
         let mut numbers: Vec<i32> = asked.assignments.iter().map(|one| one.partition_index).collect();
-        numbers.sort_unstable();
+        numbers.sort_cold_by(Ord::cmp);
         if !numbers.into_iter().eq(0..asked.assignments.len() as i32) {
             return Err(bad_assignment("the partitions must have the numbers from 0 on, without a gap"));
         }
@@ -132,7 +133,7 @@ fn read_new(call: &Call, asked: CreatableTopic) -> Result<Allowed<to::CreateTopi
     let configs = asked.configs.iter();
     let mut config: BTreeMap<String, String> = configs
         .filter_map(|config| Some((config.name.to_string(), trimmed(config.value.as_ref()?))))
-        .collect();
+        .collect_cold();
     if asked.replication_factor != -1 {
         config.insert(REPLICAS.to_owned(), asked.replication_factor.to_string());
     }
@@ -142,7 +143,7 @@ fn read_new(call: &Call, asked: CreatableTopic) -> Result<Allowed<to::CreateTopi
         count => u32::try_from(count).unwrap_or(0),
     };
     let mut assigned = asked.assignments;
-    assigned.sort_unstable_by_key(|one| one.partition_index);
+    assigned.sort_cold_by_key(|one| one.partition_index);
     let nodes = assigned.into_iter().map(|one| one.broker_ids.into_iter().map(node_of).collect());
     Ok(name.with(NewTopic { name: asked.name.to_string(), partitions, config, nodes: nodes.collect() }))
 }

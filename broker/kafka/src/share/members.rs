@@ -9,6 +9,7 @@ use std::time::Duration;
 use ringlog_broker_base::limits::{MAX_MEMBERS, MAX_SHARE_MEMBERS_BYTES, SHARED_PARTITIONS};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_kafka::Code;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{Instant, now};
 
 /// The epochs with which a member joins and leaves.
@@ -142,6 +143,6 @@ impl Group {
         let (before, members) =
             (others.clone().filter(|(other, _)| other.as_str() < id).count(), others.count() + 1);
         let own = (before * all / members..).take(all.div_ceil(members).max(SHARED_PARTITIONS));
-        BTreeSet::from_iter(own.map(|partition| (partition % all) as i32)).into_iter().collect()
+        own.map(|partition| (partition % all) as i32).collect_cold::<BTreeSet<_>>().into_iter().collect()
     }
 }

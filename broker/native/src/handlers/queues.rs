@@ -14,6 +14,7 @@ use ringlog_broker_engine::queues::revival::{self, Fate};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{Position, QueueAction, QueuePartition, QueueReply, QueueRequest};
 use ringlog_protocol::{ErrorCode, Kind};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::oneshot;
 
 use crate::request::{Outcome, Request};
@@ -39,7 +40,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
                     caller,
                     group.by_name(),
                     topic.by_name(),
-                    starts.into_iter().collect(),
+                    starts.into_iter().collect_cold(),
                 )
                 .await
             })

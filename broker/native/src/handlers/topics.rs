@@ -7,6 +7,7 @@ use ringlog_broker_engine::ops::topics;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{AlterTopic, CreateTopic, CreateTopicReply, DeleteTopic};
 use ringlog_protocol::{ErrorCode, Kind};
+use ringlog_reactor::cold::ColdCollect;
 
 use crate::handlers::metadata::topic_metadata;
 use crate::request::{Outcome, Request};
@@ -22,7 +23,7 @@ pub fn handle_create(request: Request<'_>) -> Outcome {
     let new = request.require(NewTopic {
         name,
         partitions,
-        config: config.into_iter().collect(),
+        config: config.into_iter().collect_cold(),
         nodes: Vec::new(),
     })?;
     spawn_change(&request, async move |shard, session, number| {

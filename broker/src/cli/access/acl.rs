@@ -6,6 +6,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use ringlog_broker_base::security::typed_acls::{check_name, in_usual_form};
 use ringlog_client::access::{Operation, Pattern, Permission, Resource, ResourceKind, Rule};
 use ringlog_client::{Admin, block_on};
+use ringlog_reactor::cold::ColdSort;
 use ringlog_reactor::say;
 use ringlog_security::access::{Host, Principal};
 use serde_json::json;
@@ -193,7 +194,7 @@ pub fn run(args: &AclArgs) -> Result<(), Failure> {
             (found, Some("removed"))
         }
     };
-    rules.sort();
+    rules.sort_cold_by(Ord::cmp);
     if args.json {
         return output.write_json(&rules);
     }

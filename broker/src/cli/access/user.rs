@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use ringlog_client::{Admin, block_on};
 use ringlog_flags::{password_in, warn_of_spaces};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::units::parse_duration;
 use ringlog_reactor::{say, small_file};
 use ringlog_security::sasl::credential::read_secret;
@@ -81,7 +82,7 @@ pub fn parse_name(text: &str) -> Result<String, String> {
 
 /// Warns of a name that has no password. It is no error, because certificates and tokens name users too.
 pub fn warn_if_unknown(admin: &Admin, name: &str) {
-    warn_of_unknown(admin, BTreeSet::from([name]));
+    warn_of_unknown(admin, [name].into_iter().collect_cold());
 }
 
 /// Like [`warn_if_unknown`], with one request for all names.
@@ -91,7 +92,7 @@ pub fn warn_of_unknown(admin: &Admin, mut names: BTreeSet<&str>) {
         return;
     }
     let Ok(users) = block_on(admin.users()) else { return };
-    let known: BTreeSet<&str> = users.iter().map(|(name, _)| name.as_str()).collect();
+    let known: BTreeSet<&str> = users.iter().map(|(name, _)| name.as_str()).collect_cold();
     for name in names.difference(&known) {
         let advice = if name.contains([',', ';', ' ']) { "; name one user in each command" } else { "" };
         say!(

@@ -7,6 +7,7 @@ use ringlog_broker_base::metadata::topic_config::{
 };
 use ringlog_broker_base::security::typed_acls::{check_name, in_usual_form};
 use ringlog_client::access::{Pattern, ResourceKind, Rule};
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 
 use super::change::{Change, NewValue};
 use super::file::{Kind, Mistake, Wanted, WantedTopic, refused_setting};
@@ -41,7 +42,7 @@ pub fn compare(wanted: &Wanted, present: &Present, delete: &[Kind]) -> Result<Di
         present.managed_topics().map(|(name, _)| name).filter(|name| !wanted.topics.contains_key(*name));
     deletions.extend(other_topics.map(|name| Change::DeleteTopic(name.clone())));
 
-    let stored: BTreeSet<Rule> = present.acls.iter().map(with_usual_host).collect();
+    let stored: BTreeSet<Rule> = present.acls.iter().map(with_usual_host).collect_cold();
     let mut named = BTreeSet::new();
     for (typed, at) in &wanted.acls {
         // Other tools store texts such as `user:bob`, and an export has them as they are.
@@ -69,7 +70,7 @@ pub fn compare(wanted: &Wanted, present: &Present, delete: &[Kind]) -> Result<Di
     for deletion in deletions {
         if delete.contains(&deletion.kind()) { diff.changes.push(deletion) } else { diff.kept.push(deletion) }
     }
-    diff.changes.sort_by_key(Change::rank);
+    diff.changes.sort_cold_by_key(Change::rank);
     if mistakes.is_empty() { Ok(diff) } else { Err(mistakes) }
 }
 
@@ -106,7 +107,7 @@ impl Diff {
 
     fn alter(&mut self, name: &str, topic: &WantedTopic, old: &PresentTopic) -> Result<(), Mistake> {
         check_fixed(name, topic, old)?;
-        let keys: BTreeSet<&String> = old.settings.keys().chain(topic.settings.keys()).collect();
+        let keys: BTreeSet<&String> = old.settings.keys().chain(topic.settings.keys()).collect_cold();
         let new_value = |key: &String| {
             let (from, to) = (old.settings.get(key), topic.settings.get(key));
             let differs = meaning(key, from, old.replicas) != meaning(key, to, old.replicas);

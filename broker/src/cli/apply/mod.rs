@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args};
 use ringlog_client::access::Name;
 use ringlog_client::{Admin, AdminError};
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::stdio::Stdin;
 use ringlog_reactor::{say, small_file};
@@ -104,7 +105,7 @@ impl Source {
 
     /// The refusal for these mistakes, with the line of each.
     fn refusal(&self, mut mistakes: Vec<Mistake>) -> Failure {
-        mistakes.sort_by_key(|mistake| mistake.at);
+        mistakes.sort_cold_by_key(|mistake| mistake.at);
         let ends: Vec<usize> = self.text.match_indices('\n').map(|(at, _)| at).collect();
         let mut lines = Vec::from_iter(mistakes.iter().map(|Mistake { at, why }| {
             format!("{}, line {}: {}", self.name, ends.partition_point(|end| end < at) + 1, one_line(why))
@@ -209,7 +210,7 @@ fn new_users(changes: &[Change]) -> BTreeSet<&str> {
         },
         _ => None,
     });
-    users.collect()
+    users.collect_cold()
 }
 
 fn ask(path: &Path) -> Result<(), Failure> {

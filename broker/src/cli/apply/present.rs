@@ -8,6 +8,7 @@ use ringlog_broker_http::describe::has_code;
 use ringlog_client::access::{Entity, Rate, Rule};
 use ringlog_client::{Admin, AdminError, ErrorCode, block_on};
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
+use ringlog_reactor::cold::ColdCollect;
 
 use super::file::{Kind, Wanted, is_reserved};
 use super::values::Settings;
@@ -57,15 +58,15 @@ pub fn read(admin: &Admin) -> Result<Present, Failure> {
     }
     for topic in listed.into_iter().filter(|topic| !is_reserved(&topic.name)) {
         let is_of_queue = topic.config.iter().any(|(key, _)| key == QUEUE_NAME);
-        let settings = topic.config.into_iter().filter(|(key, _)| !is_set_by_broker(key)).collect();
+        let settings = topic.config.into_iter().filter(|(key, _)| !is_set_by_broker(key)).collect_cold();
         let partitions = topic.partitions.len() as u32;
         let replicas = ReplicaSettings::of(&settings).replicas.unwrap_or(1);
         present.topics.insert(topic.name, PresentTopic { partitions, replicas, settings, is_of_queue });
     }
     present.acls =
-        if_allowed(block_on(admin.rules()), Kind::Acls, &mut present.hidden)?.into_iter().collect();
+        if_allowed(block_on(admin.rules()), Kind::Acls, &mut present.hidden)?.into_iter().collect_cold();
     let quotas = if_allowed(block_on(admin.quotas()), Kind::Quotas, &mut present.hidden)?;
-    present.quotas = quotas.into_iter().map(|(entity, rate, limit)| ((entity, rate), limit)).collect();
+    present.quotas = quotas.into_iter().map(|(entity, rate, limit)| ((entity, rate), limit)).collect_cold();
     Ok(present)
 }
 

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 use ringlog_broker_base::metadata::topic_config::{MIN_IN_SYNC, describe_settings, is_list};
 use ringlog_broker_control::cluster_topics::default_min_in_sync;
 use ringlog_client::access::Rate;
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 
 /// The settings of a topic, by their keys.
 pub type Settings = BTreeMap<String, String>;
@@ -17,7 +18,7 @@ const TIME_UNITS: [(u64, &str); 4] = [(86_400_000, "d"), (3_600_000, "h"), (60_0
 const SIZE_UNITS: [(u64, &str); 4] = [(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
 
 static DEFAULTS: LazyLock<BTreeMap<&str, String>> = LazyLock::new(|| {
-    describe_settings(&Settings::new()).into_iter().map(|one| (one.key, one.value)).collect()
+    describe_settings(&Settings::new()).into_iter().map(|one| (one.key, one.value)).collect_cold()
 });
 
 /// The default of a setting in a topic with so many replicas. `None` if there is no single one.
@@ -38,7 +39,7 @@ pub fn meaning(key: &str, value: Option<&String>, replicas: u32) -> Option<Strin
     };
     if is_list(key) {
         let mut items: Vec<_> = value.split(',').map(str::trim).filter(|item| !item.is_empty()).collect();
-        items.sort_unstable();
+        items.sort_cold_by(Ord::cmp);
         items.dedup();
         return Some(items.join(","));
     }

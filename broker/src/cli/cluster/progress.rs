@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use ringlog_client::{Admin, ClusterOperation, PartitionMove, ReplicaState, block_on};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::units::size;
 use serde::Serialize;
 
@@ -101,8 +102,8 @@ fn look(admin: &Admin, moves: &[PartitionMove]) -> Vec<Move> {
         let found = admin.replicas(node, topic).await.unwrap_or_default();
         found.into_iter().map(move |replica| ((node, topic, replica.partition), replica))
     };
-    let asked = BTreeSet::from_iter(moves.iter().flat_map(nodes_of)).into_iter().map(ask);
-    let replicas = Replicas::from_iter(block_on(join_all(asked)).into_iter().flatten());
+    let asked = moves.iter().flat_map(nodes_of).collect_cold::<BTreeSet<_>>().into_iter().map(ask);
+    let replicas: Replicas = block_on(join_all(asked)).into_iter().flatten().collect_cold();
     let measure = |one: &PartitionMove| {
         let on = |node: &u32| replicas.get(&(*node, one.topic_id, one.partition));
         let whole = one.leader.as_ref().and_then(on);

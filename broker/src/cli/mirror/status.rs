@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 
 use ringlog_client::{Admin, AdminError, MirrorState, MirroredPartition, MirroredTopic, block_on};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
 use serde_json::{Value, json};
@@ -117,7 +118,7 @@ fn as_json(mirror: &MirrorState) -> Value {
             "groups": spec.groups,
             "properties": spec.properties,
             "acls": spec.copies_acls,
-            "set": BTreeMap::from_iter(spec.settings.iter().cloned()),
+            "set": spec.settings.iter().cloned().collect_cold::<BTreeMap<_, _>>(),
         },
         "groups": mirror.groups,
         "problems": problems(mirror),

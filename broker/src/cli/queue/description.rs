@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 
 use ringlog_broker_http::describe::queue::{Description, Line};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::{units, wall_clock_ms};
 
@@ -31,7 +32,7 @@ pub fn write(found: &Description, output: &mut Output) -> Result<(), Failure> {
     let head = ["TOPIC", "PARTITION", "START", "READY", "OUT", "DELAYED", "LAG", "OLDEST", "DEAD", "LOST"];
     output.write_table(head, found.partitions.iter().map(row))?;
     let troubles: BTreeSet<&str> =
-        found.partitions.iter().filter_map(|line| line.trouble.as_deref()).collect();
+        found.partitions.iter().filter_map(|line| line.trouble.as_deref()).collect_cold();
     output.print(|out| troubles.iter().try_for_each(|trouble| writeln!(out, "warning: {trouble}")))?;
     if found.settings.is_empty() {
         return Ok(());

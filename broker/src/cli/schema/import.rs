@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::say;
 use serde_json::{Value, json};
 
@@ -108,7 +109,7 @@ pub fn run(
         )));
     }
     new.send::<Value>("DELETE", "/mode", None)?;
-    let subjects = BTreeSet::from_iter(order.iter().map(|(subject, _)| subject)).len();
+    let subjects = order.iter().map(|(subject, _)| subject).collect_cold::<BTreeSet<_>>().len();
     say!("imported {} of {}", counted(order.len(), "version"), counted(subjects, "subject"));
     Ok(())
 }

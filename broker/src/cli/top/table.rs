@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use console::{Alignment, measure_text_width, pad_str};
 use ringlog_broker::admin::top::{Top, View};
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::units::grouped;
 use serde_json::{Map, Value, json};
@@ -110,7 +111,7 @@ impl Table {
         };
         let key = |row: &Value| json!(names(row)).to_string();
         let earlier: BTreeMap<_, _> =
-            before.iter().flat_map(|top| &top.rows).map(|row| (key(row), row)).collect();
+            before.iter().flat_map(|top| &top.rows).map(|row| (key(row), row)).collect_cold();
         let seconds = before.map(|before| top.at - before.at).filter(|seconds| *seconds > 0.0);
         for row in &top.rows {
             let earlier = earlier.get(&key(row));
@@ -141,7 +142,7 @@ impl Table {
 
     /// The largest figure first, and then by the names.
     fn sort(&mut self) {
-        self.rows.sort_by_cached_key(|(names, figures)| {
+        self.rows.sort_cold_by_key(|(names, figures)| {
             let order = |name: &Value| (name.as_u64(), name.as_str().map(str::to_owned));
             let figure = (figures[self.sorted_by].unwrap_or(-1.0) * 1000.0) as i64;
             (std::cmp::Reverse(figure), names.iter().map(order).collect::<Vec<_>>())

@@ -16,6 +16,7 @@ use ringlog_broker_base::limits::{METADATA_LATE_AFTER, checkup_every};
 use ringlog_broker_control::inside::Inside;
 use ringlog_broker_control::quorum::Quorum;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_reactor::cold::ColdSort;
 use ringlog_reactor::{Instant, now, sleep};
 use ringlog_replication::notice::{Severity, Symptom};
 use ringlog_replication::quorum::voter::Offset;
@@ -44,7 +45,7 @@ pub(super) async fn run(home: Rc<Shard>) {
             symptoms.extend(unreached);
         }
         // Several cores have the same disk.
-        symptoms.sort_by(|one, other| {
+        symptoms.sort_cold_by(|one, other| {
             (Reverse(one.severity), &one.cause).cmp(&(Reverse(other.severity), &other.cause))
         });
         symptoms.dedup_by(|one, other| one.cause == other.cause);

@@ -17,6 +17,7 @@ use ringlog_broker_base::limits::{MAX_MEMBERS, MAX_SUBSCRIPTION_BYTES, MAX_WISHE
 use ringlog_kafka::assignment;
 use ringlog_kafka::group_log::Generation;
 use ringlog_kafka::shape::MAX_STRING_BYTES;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{Instant, oneshot, random_u64};
 
 use super::described::{Described, DescribedMember};
@@ -390,7 +391,7 @@ impl ClassicGroup {
                 if member != self.leader {
                     return None;
                 }
-                self.assigning = assignments.into_iter().collect();
+                self.assigning = assignments.into_iter().collect_cold();
                 return Some(self.stored(&self.assigning));
             }
         };
@@ -427,7 +428,7 @@ impl ClassicGroup {
     /// another coordinator reads this.
     pub fn snapshot(&self) -> Generation {
         let assignments =
-            self.members.iter().map(|member| (member.id.clone(), member.assignment.clone())).collect();
+            self.members.iter().map(|member| (member.id.clone(), member.assignment.clone())).collect_cold();
         let generation = self.stored(&assignments);
         let is_stable = self.phase == Phase::Stable;
         Generation { members: if is_stable { generation.members } else { Vec::new() }, ..generation }

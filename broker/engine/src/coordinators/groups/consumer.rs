@@ -21,6 +21,7 @@ use ringlog_kafka::assignment::PartitionsByName;
 use ringlog_kafka::group_log::{Entry, MemberInfo, MemberPartitions, PartitionsByTopic};
 use ringlog_kafka::shape::MAX_STRING_BYTES;
 use ringlog_reactor::Instant;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::mutant;
 use ringlog_storage::PartitionId;
 
@@ -234,7 +235,7 @@ impl ConsumerGroup {
     fn hide_topics(&mut self, id: &str, table: &TopicTable, may_see: impl Fn(&str) -> bool) {
         let Some(member) = self.members.get_mut(id).filter(|member| member.pattern.is_some()) else { return };
         let is_hidden = |topic: &u64| table.find(*topic).is_some_and(|topic| !may_see(&topic.name));
-        let hidden = self.topics.keys().chain(&member.hidden).copied().filter(is_hidden).collect();
+        let hidden = self.topics.keys().chain(&member.hidden).copied().filter(is_hidden).collect_cold();
         if member.hidden != hidden {
             member.hidden = hidden;
             self.assign(table, false);
@@ -350,7 +351,7 @@ impl ConsumerGroup {
         let mut wanted = Vec::with_capacity(self.members.len());
         for member in self.members.values() {
             let named = member.info.topics.iter().filter_map(|name| table.get(name));
-            let mut topics: BTreeSet<u64> = named.map(|topic| topic.id).collect();
+            let mut topics: BTreeSet<u64> = named.map(|topic| topic.id).collect_cold();
             if let (Some(text), Some(regex)) = (&member.info.pattern, &member.pattern) {
                 let found = by_pattern.entry(text).or_insert_with(|| {
                     table.iter().filter(|topic| regex.is_match(&topic.name)).map(|topic| topic.id).collect()
@@ -549,7 +550,7 @@ impl ConsumerGroup {
 
     /// All records of the group.
     pub fn all_entries(&self, group: &str) -> Vec<Entry> {
-        self.entries(group, &Changes { epoch: true, members: self.members.keys().cloned().collect() })
+        self.entries(group, &Changes { epoch: true, members: self.members.keys().cloned().collect_cold() })
     }
 
     /// Takes over the epoch from the log.
@@ -626,7 +627,7 @@ pub fn ids_of<'a>(topics: impl IntoIterator<Item = &'a (Uuid, Vec<i32>)>) -> BTr
 
 /// The numbers of partitions of all topics that members want.
 fn partition_counts(wanted: &[BTreeSet<u64>], table: &TopicTable) -> BTreeMap<u64, u32> {
-    wanted.iter().flatten().filter_map(|id| Some((*id, table.find(*id)?.partitions))).collect()
+    wanted.iter().flatten().filter_map(|id| Some((*id, table.find(*id)?.partitions))).collect_cold()
 }
 
 #[cfg(test)]

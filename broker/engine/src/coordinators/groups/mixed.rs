@@ -14,6 +14,7 @@ use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_kafka::assignment::{self, PartitionsByName};
 use ringlog_kafka::group_log::{ClassicInfo, Generation, MemberInfo, StoredMember};
 use ringlog_reactor::Instant;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_storage::PartitionId;
 
 use super::classic::{self, ClassicGroup};
@@ -74,7 +75,7 @@ impl ConsumerGroup {
         let mut group = ConsumerGroup::after(old.generation());
         let members =
             old.members().iter().map(|one| Some((one.id.clone(), converted(one, old.generation(), table)?)));
-        group.members = members.collect::<Option<_>>()?;
+        group.members = members.collect::<Option<Vec<_>>>()?.into_iter().collect_cold();
         if group.members.is_empty() {
             return Some(group);
         }

@@ -8,6 +8,7 @@ use ringlog_broker_base::limits::{CONSOLE_AUDIT_RECORDS, CONSOLE_CHANGES_AMONG, 
 use ringlog_client::access::{Operation, Resource};
 use ringlog_client::{ConsumerEvent, Position};
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
+use ringlog_reactor::cold::ColdSort;
 use tokio::time::timeout;
 
 use crate::console::host::AuditEntry;
@@ -66,7 +67,7 @@ pub async fn newest(visit: &Visit) -> Result<Table, Problem> {
         let command = "ringlog serve --admin-password-file FILE";
         return Ok(table(Vec::new()).or("Only a broker with authentication keeps audit records.", command));
     };
-    entries.sort_by_key(|entry| Reverse(entry.place));
+    entries.sort_cold_by_key(|entry| Reverse(entry.place));
     let rows = entries.iter().map(|entry| {
         let result = match entry.reason.is_empty() {
             true => Cell::text(&entry.result),
@@ -96,7 +97,7 @@ pub async fn recent_changes(visit: &Visit) -> Option<Table> {
         known
             .newest
             .extend(new.into_iter().filter(|entry| entry.result == "done" && entry.action != "login"));
-        known.newest.sort_by_key(|entry| Reverse(entry.place));
+        known.newest.sort_cold_by_key(|entry| Reverse(entry.place));
         known.newest.truncate(CHANGES);
         Ok::<_, Problem>(Some(known.newest.clone()))
     };

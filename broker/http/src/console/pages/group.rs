@@ -1,9 +1,10 @@
 //! One consumer group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_broker_base::limits::{CONSOLE_ANSWER_WITHIN, MAX_HTTP_READ_PARTITIONS};
 use ringlog_client::access::{Operation, Resource};
+use ringlog_reactor::cold::ColdCollect;
 
 use super::lag::lag_cells;
 use crate::console::form::{Field, Form, Input, last_word, word};
@@ -31,7 +32,8 @@ pub async fn page(visit: &Visit, group: &Description) -> Result<Page, Problem> {
     let delete = delete.unless(visit.cannot(Operation::Delete, resource).await).unless(in_use);
     let mut page =
         Page { forms: vec![set_offsets(group).unless(cannot_set), delete], ..Page::below("Groups", name) };
-    let troubles = BTreeSet::from_iter(group.partitions.iter().filter_map(|line| line.trouble.as_deref()));
+    let troubles: BTreeSet<_> =
+        group.partitions.iter().filter_map(|line| line.trouble.as_deref()).collect_cold();
     page.blocks
         .extend(troubles.into_iter().take(3).map(|why| Block::Note(State::Warn, words::sentence(why))));
     let reader = visit.survey.groups().remove(name);
@@ -83,7 +85,7 @@ fn partitions(group: &Description) -> Table {
 }
 
 fn set_offsets(group: &Description) -> Form {
-    let topics = BTreeSet::from_iter(group.partitions.iter().map(|line| &line.topic));
+    let topics: BTreeSet<_> = group.partitions.iter().map(|line| &line.topic).collect_cold();
     let fields = [
         if topics.is_empty() {
             Field::required("topic", "Topic")
@@ -122,8 +124,8 @@ async fn preview(visit: &Visit, group: &Description, refusal: Option<String>) ->
             "for more than {MAX_HTTP_READ_PARTITIONS} partitions, use `ringlog group reset-offsets`"
         )));
     }
-    let (mut cursor, mut rows) =
-        (Cursor { topic_id: topic.id, has_all: false, offsets: [].into() }, Vec::new());
+    let mut cursor = Cursor { topic_id: topic.id, has_all: false, offsets: BTreeMap::new() };
+    let mut rows = Vec::new();
     for (partition, found) in
         soon(place.find_all(&visit.admin, &topic.name, partitions, CONSOLE_ANSWER_WITHIN)).await?
     {

@@ -1,6 +1,7 @@
 //! The mirrors of a cluster, as a part of the page of its nodes.
 
 use ringlog_client::{MirrorStage, MirrorState, MirroredTopic};
+use ringlog_reactor::cold::ColdSort;
 
 use crate::console::table::{Cell, State, Table};
 use crate::console::verdict::MIRROR_LATE;
@@ -37,7 +38,7 @@ fn lag_ms(topic: &MirroredTopic) -> u64 {
 
 fn table(mirror: &MirrorState) -> Table {
     let mut topics = Vec::from_iter(&mirror.topics);
-    topics.sort_by_cached_key(|topic| std::cmp::Reverse(lag_ms(topic)));
+    topics.sort_cold_by_key(|topic| std::cmp::Reverse(lag_ms(topic)));
     let rows = topics.into_iter().take(MOST_TOPICS).map(|topic| {
         let seconds = lag_ms(topic) as f64 / 1000.0;
         let troubled =

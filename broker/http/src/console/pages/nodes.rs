@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use ringlog_client::UpgradeAction;
 use ringlog_client::access::{Operation, Resource};
+use ringlog_reactor::cold::ColdSort;
 
 use super::{mirrors, remote};
 use crate::console::form::Form;
@@ -195,7 +196,7 @@ pub async fn clients(visit: &Visit) -> Result<Page, Problem> {
     let mut all = Vec::from_iter(
         all.iter().flat_map(|(node, clients)| clients.iter().map(move |client| (node, client))),
     );
-    all.sort_by_key(|(node, client)| (&client.id, &client.host, *node));
+    all.sort_cold_by_key(|&(node, client)| (&client.id, &client.host, *node));
     let rows = all.into_iter().map(|(node, client)| {
         vec![
             if client.id.is_empty() { Cell::text("no id").look(Look::Dim) } else { Cell::text(&client.id) },

@@ -1,5 +1,7 @@
 //! The first page: the verdict, the traffic, the nodes, what is busy or late, and what has changed.
 
+use ringlog_reactor::cold::ColdSort;
+
 use super::{audit, groups, lag, nodes, topics};
 use crate::console::table::{Cell, Link, Table};
 use crate::console::view::{Block, Page};
@@ -56,7 +58,7 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
 
 async fn busiest(visit: &Visit, mut names: Vec<String>) -> Table {
     let figures = |name: &str| visit.survey.topic(name).unwrap_or_default();
-    names.sort_by_cached_key(|name| std::cmp::Reverse(figures(name).bytes_in as u64));
+    names.sort_cold_by_key(|name| std::cmp::Reverse(figures(name).bytes_in as u64));
     names.truncate(TOP);
     let rates = topics::rates_in(visit, &names).await;
     let rows = names.iter().zip(rates).map(|(name, rate)| {
@@ -76,7 +78,7 @@ async fn busiest(visit: &Visit, mut names: Vec<String>) -> Table {
 
 fn latest(visit: &Visit) -> Table {
     let mut all = Vec::from_iter(visit.survey.groups().into_values());
-    all.sort_by_cached_key(|group| {
+    all.sort_cold_by_key(|group| {
         std::cmp::Reverse(group.lag.map_or(u64::MAX, |(_, seconds)| seconds as u64))
     });
     let rows = all.iter().take(TOP).map(|group| {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ringlog_client::access::{Operation, Resource};
+use ringlog_reactor::cold::ColdCollect;
 
 use super::lag::lag_cells;
 use crate::console::form::{Field, Form, last_word};
@@ -38,7 +39,8 @@ pub async fn page(visit: &Visit, queue: &Description) -> Result<Page, Problem> {
         delete.unless(visit.cannot(Operation::Delete, resource).await),
     ];
     let mut page = Page { forms, ..Page::below("Groups", name) };
-    let troubles = BTreeSet::from_iter(queue.partitions.iter().filter_map(|line| line.trouble.as_deref()));
+    let troubles: BTreeSet<_> =
+        queue.partitions.iter().filter_map(|line| line.trouble.as_deref()).collect_cold();
     page.blocks
         .extend(troubles.into_iter().take(3).map(|why| Block::Note(State::Warn, words::sentence(why))));
     let sum = |figure: fn(&Line) -> u64| {

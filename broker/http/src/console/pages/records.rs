@@ -6,6 +6,7 @@ use std::ops::Range;
 use ringlog_broker_base::limits::{CONSOLE_ANSWER_WITHIN, CONSOLE_SEARCH_RECORDS, MAX_CONSOLE_PARTITIONS};
 use ringlog_client::Position;
 use ringlog_client::access::{Operation, Resource};
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_reactor::units::grouped;
 
 use crate::console::search::{Found, PAGE, Row, Search};
@@ -46,7 +47,8 @@ async fn search(visit: &Visit, topic: &Description, list: &mut Records) -> Resul
     let filter = Some(&list.filter).filter(|filter| !filter.is_empty()).map(|filter| filter.parse());
     let filter = filter.transpose().map_err(|why| Problem::invalid(format!("Filter: {why}")))?;
     let all = chosen(topic, list)?;
-    let ends = BTreeMap::from_iter(all.iter().map(|(partition, offsets)| (*partition, offsets.end)));
+    let ends: BTreeMap<_, _> =
+        all.iter().map(|(partition, offsets)| (*partition, offsets.end)).collect_cold();
     let (after, left) = (cursor(visit, "after", id)?, left(visit, topic, all, place).await?);
     let mut search = Search {
         call: &visit.call,
@@ -62,7 +64,7 @@ async fn search(visit: &Visit, topic: &Description, list: &mut Records) -> Resul
 
     if search.is_backward && !ends.is_empty() {
         // A partition that is without a leader for a moment keeps its place.
-        let ends = after.unwrap_or_default().into_iter().chain(ends).collect();
+        let ends = after.unwrap_or_default().into_iter().chain(ends).collect_cold();
         list.newer = link(list, &[("after", &cursor_text(id, ends))]);
     }
     show(visit, &search, found, list).await;
@@ -89,7 +91,7 @@ async fn show(visit: &Visit, search: &Search<'_>, found: Found, list: &mut Recor
         list.troubles.push(format!("The live view has skipped {}.", counted(left, "record")));
     } else if left > 0 {
         let edge = |edge: fn(&Range<i64>) -> i64| {
-            cursor_text(id, search.left.iter().map(|(at, left)| (*at, edge(left))).collect())
+            cursor_text(id, search.left.iter().map(|(at, left)| (*at, edge(left))).collect_cold())
         };
         let (low, high) = (edge(|left| left.start), edge(|left| left.end));
         let counts = [seen, matches].map(|count| count.to_string());
@@ -166,11 +168,11 @@ fn chosen(topic: &Description, list: &mut Records) -> Result<Offsets, Problem> {
             counted(lines.len() - known.len(), "partition")
         ));
     }
-    known.sort_by_key(|(_, offsets)| offsets.is_empty());
+    known.sort_cold_by_key(|(_, offsets)| offsets.is_empty());
     if known.get(MAX_CONSOLE_PARTITIONS).is_some_and(|(_, offsets)| !offsets.is_empty()) {
         list.troubles.push(format!("Only the first {MAX_CONSOLE_PARTITIONS} partitions with records are read. Name others in the form."));
     }
-    Ok(known.into_iter().take(MAX_CONSOLE_PARTITIONS).collect())
+    Ok(known.into_iter().take(MAX_CONSOLE_PARTITIONS).collect_cold())
 }
 
 /// The offsets in a parameter.
@@ -205,7 +207,8 @@ async fn left(
                 all.keys().copied().collect(),
                 CONSOLE_ANSWER_WITHIN,
             );
-            soon(finding).await?.into_iter().map(|(partition, found)| (partition, found.offset)).collect()
+            let found = soon(finding).await?;
+            found.into_iter().map(|(partition, found)| (partition, found.offset)).collect_cold()
         }
         _ => BTreeMap::new(),
     };

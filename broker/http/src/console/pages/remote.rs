@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use ringlog_client::{RemoteStatus, RemoteTopic};
+use ringlog_reactor::cold::ColdSort;
 use ringlog_reactor::units::period;
 use ringlog_reactor::wall_clock_ms;
 
@@ -50,8 +51,9 @@ fn row(topic: &RemoteTopic) -> Vec<Cell> {
 
 fn table(status: &RemoteStatus) -> Table {
     let mut topics = Vec::from_iter(&status.topics);
-    topics
-        .sort_by_key(|topic| Reverse((topic.due_ms >= UPLOAD_LATE_MS, !topic.is_copied, topic.remote_bytes)));
+    topics.sort_cold_by_key(|topic| {
+        Reverse((topic.due_ms >= UPLOAD_LATE_MS, !topic.is_copied, topic.remote_bytes))
+    });
     let age = |ms: i64| words::time(words::age(ms));
     let foot = match (&status.restore, status.exact_point_ms) {
         (Some(restore), _) => {

@@ -6,6 +6,7 @@ use futures_util::{StreamExt, stream};
 use ringlog_broker_base::limits::HISTORY_NAMES;
 use ringlog_client::TopicInfo;
 use ringlog_protocol::internal_topics::{self, SCHEMAS_TOPIC};
+use ringlog_reactor::cold::ColdSort;
 
 use crate::console::form::{Field, Form, Input};
 use crate::console::survey::SPARKS;
@@ -74,7 +75,7 @@ pub async fn rates_in(visit: &Visit, names: &[String]) -> Vec<Cell> {
     );
     let mut active =
         Vec::from_iter((0..names.len()).filter(|at| now[*at].is_some_and(|now| now.idle.is_some())));
-    active.sort_by_key(|at| std::cmp::Reverse(now[*at].map(|now| now.bytes_in as u64)));
+    active.sort_cold_by_key(|at| std::cmp::Reverse(now[*at].map(|now| now.bytes_in as u64)));
     active.truncate(HISTORY_NAMES / 2);
     let subjects = active.iter().map(|at| Subject::Topic(names[*at].clone())).collect();
     for (at, history) in active.into_iter().zip(visit.survey.histories(subjects, SPARKS, None).await) {
