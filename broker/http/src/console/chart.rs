@@ -138,7 +138,7 @@ impl History {
         let all =
             Vec::from_iter(figures.iter().map(|(name, ink, figure)| (*name, *ink, self.figure(*figure))));
         let top = top(peak(all.iter().flat_map(|(.., values)| values)));
-        self.chart(title, unit, &all, [top, top / 2.0, 0.0], |value| value / top)
+        self.chart(title, unit, &all, [top, top / 2.0, 0.0], &|value| value / top)
     }
 
     /// The p99 and the median of a histogram, on a logarithmic axis.
@@ -150,7 +150,7 @@ impl History {
         let decades = ((top - least) / 2.0).ceil().max(1.0) * 2.0;
         let rules = [top, top - decades / 2.0, top - decades].map(|power| 10_f64.powf(power));
         let mut chart =
-            self.chart(title, words::latency, &all, rules, |value| 1.0 - (top - value.log10()) / decades);
+            self.chart(title, words::latency, &all, rules, &|value| 1.0 - (top - value.log10()) / decades);
         chart.traces.iter_mut().for_each(|trace| trace.area.clear());
         chart
     }
@@ -161,9 +161,9 @@ impl History {
         unit: Unit,
         all: &[(&'static str, u8, Vec<Option<f64>>)],
         rules: [f64; 3],
-        height: impl Fn(f64) -> f64,
+        height: &dyn Fn(f64) -> f64,
     ) -> Chart {
-        let heights = |values: &[Option<f64>]| Vec::from_iter(values.iter().map(|value| value.map(&height)));
+        let heights = |values: &[Option<f64>]| Vec::from_iter(values.iter().map(|value| value.map(height)));
         let text = |value: &Option<f64>| value.map_or(UNKNOWN.to_owned(), unit);
         let step = WIDTH / self.slots.len().max(1) as f64;
         let partial = self.is_partial.iter().enumerate().filter(|(_, is_partial)| **is_partial);

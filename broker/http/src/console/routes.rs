@@ -7,7 +7,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::Response;
-use axum::routing::{get, post};
+use axum::routing::{MethodFilter, on};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ringlog_broker_base::security::caller::Proof;
@@ -27,6 +27,16 @@ use crate::problem::Problem;
 use crate::users::Users;
 
 type MakePage = for<'a> fn(&'a Visit) -> BoxFuture<'a, Result<Page, Problem>>;
+
+/// The function that answers a path. All paths share one closure, because axum compiles its layers again for
+/// each type of handler.
+#[derive(Clone, Copy)]
+enum Handler {
+    Page(MakePage),
+    Jump,
+    Download,
+    Change,
+}
 
 /// The parameters of all pages and changes.
 const PARAMETERS: &[&str] = &[
@@ -76,20 +86,29 @@ const PAGES: &[(&str, MakePage)] = &[
 ];
 
 pub fn router() -> Router {
-    let (mut router, users) = (Router::new(), &Arc::<Users>::default());
-    for (path, make) in PAGES {
-        let users = Arc::clone(users);
-        router = router.route(path, get(move |request| or_refusal(show(request, users, *make))));
+    let pages = PAGES.iter().map(|(path, make)| (MethodFilter::GET, *path, Handler::Page(*make)));
+    let others = [
+        (MethodFilter::GET, "/console/jump", Handler::Jump),
+        (MethodFilter::GET, "/console/download/{topic}", Handler::Download),
+        (MethodFilter::POST, "/console/change/{change}", Handler::Change),
+    ];
+    let users = Arc::<Users>::default();
+    let mut router = Router::new();
+    for (method, path, handler) in pages.chain(others) {
+        let users = Arc::clone(&users);
+        router = router.route(path, on(method, move |request| handle(handler, request, users)));
     }
-    let [to_jump, to_download, to_change] = [(); 3].map(|()| Arc::clone(users));
     router
-        .route("/console/jump", get(move |request| or_refusal(go_to(request, to_jump))))
-        .route("/console/download/{topic}", get(move |request| or_refusal(save(request, to_download))))
-        .route("/console/change/{change}", post(move |request| or_refusal(change(request, to_change))))
 }
 
-async fn or_refusal(answer: impl Future<Output = Answer>) -> Response {
-    answer.await.unwrap_or_else(|problem| refusal_page(&problem))
+async fn handle(handler: Handler, request: Request, users: Arc<Users>) -> Response {
+    let answer = match handler {
+        Handler::Page(make) => show(request, users, make).await,
+        Handler::Jump => go_to(request, users).await,
+        Handler::Download => save(request, users).await,
+        Handler::Change => change(request, users).await,
+    };
+    answer.unwrap_or_else(|problem| refusal_page(&problem))
 }
 
 /// Also returns the body, and whether the user has a session.

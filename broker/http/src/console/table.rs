@@ -193,12 +193,19 @@ pub struct Table {
 impl Table {
     /// A column whose name begins with `#` has numbers, and one with `*` gets the spare width.
     pub fn new(title: &str, columns: &[&'static str], rows: impl IntoIterator<Item = Vec<Cell>>) -> Table {
+        Table::from_rows(title, columns, &mut rows.into_iter())
+    }
+
+    /// Has no type parameter, so all tables share its code.
+    #[inline(never)]
+    fn from_rows(title: &str, columns: &[&'static str], rows: &mut dyn Iterator<Item = Vec<Cell>>) -> Table {
         let column = |name: &&'static str| {
             let class = [("#", "number"), ("*", "wide")].into_iter().find(|(mark, _)| name.starts_with(mark));
             let (mark, class) = class.unwrap_or_default();
             Column { name: &name[mark.len()..], class, link: String::new(), sorted: "" }
         };
-        let (columns, rows) = (Vec::from_iter(columns.iter().map(column)), Vec::from_iter(rows));
+        let columns = Vec::from_iter(columns.iter().map(column));
+        let rows = Vec::from_iter(rows);
         assert!(rows.iter().all(|row| row.len() == columns.len()), "a row has a cell for each column");
         Table {
             title: shown(title),

@@ -41,13 +41,9 @@ impl Mark {
 }
 
 /// The marks of those records that have one, by partition and offset.
-pub async fn marks(
-    client: &Client,
-    topic: &str,
-    records: impl IntoIterator<Item = (u32, i64)>,
-) -> BTreeMap<(u32, i64), Mark> {
-    let (mut by_partition, deadline) =
-        (BTreeMap::<_, BTreeSet<_>>::new(), Instant::now() + CONSOLE_ANSWER_WITHIN);
+pub async fn marks(client: &Client, topic: &str, records: Vec<(u32, i64)>) -> BTreeMap<(u32, i64), Mark> {
+    let deadline = Instant::now() + CONSOLE_ANSWER_WITHIN;
+    let mut by_partition = BTreeMap::<_, BTreeSet<_>>::new();
     for (partition, offset) in records {
         by_partition.entry(partition).or_default().insert(offset);
     }

@@ -41,7 +41,7 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
         ("Age", Cell::figure(Some(words::age(record.timestamp_ms)), words::time)),
         ("Download the value", if record.value.is_some() { size.link(download) } else { size }),
     ];
-    for mark in transactions::marks(&visit.client, topic, [(partition, offset)]).await.into_values() {
+    for mark in transactions::marks(&visit.client, topic, vec![(partition, offset)]).await.into_values() {
         let (word, meaning) = mark.words();
         facts.push(("Transaction", Cell::state(State::Warn, word).exact(meaning)));
     }
