@@ -19,6 +19,7 @@ use ringlog_client::{
 use ringlog_protocol::internal_topics::SCHEMAS_TOPIC;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_schemas::registry::{self, Code, Plan, Refusal, State};
+use serde_json::Value;
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -33,6 +34,10 @@ const FOLLOW_AGAIN_AFTER: Duration = Duration::from_millis(250);
 const WARN_AFTER: Duration = Duration::from_secs(10);
 /// The pause before a change is decided again, if the leader has not answered.
 const APPEND_AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// Decides a request in a state of the registry. The answer is JSON, so all kinds of changes share the code
+/// that stores them.
+pub type Decide = Box<dyn Fn(&State) -> Result<Plan<Value>, Refusal> + Send + Sync>;
 
 /// The state after a part of the topic.
 #[derive(Default)]
@@ -210,10 +215,7 @@ impl Log {
     }
 
     /// Decides a request and stores its records. Returns the answer, and whether anything was written.
-    pub async fn change<T>(
-        &self,
-        decide: impl Fn(&State) -> Result<Plan<T>, Refusal>,
-    ) -> Result<(T, bool), Refusal> {
+    pub async fn change(&self, decide: Decide) -> Result<(Value, bool), Refusal> {
         let deadline = Instant::now() + REGISTRY_CHANGE_WITHIN;
         // Most requests change nothing, and need not wait for other changes.
         self.catch_up().await?;
@@ -226,7 +228,8 @@ impl Log {
         }
         let mut producer = self.producer.lock().await;
         // The last plan of which a record may be stored.
-        let (mut begun, mut cause) = (None::<Plan<T>>, "other changes have come first".to_owned());
+        let mut begun: Option<Plan<Value>> = None;
+        let mut cause = "other changes have come first".to_owned();
         while Instant::now() < deadline {
             if let Err(refusal) = self.catch_up().await {
                 cause = refusal.message;
@@ -263,10 +266,10 @@ impl Log {
 
     /// Appends one record after the other: of two that are sent together, the second could follow a foreign
     /// one.
-    async fn append<T>(
+    async fn append(
         &self,
         producer: &mut Option<Producer>,
-        plan: &Plan<T>,
+        plan: &Plan<Value>,
         (topic_id, end): (u64, i64),
         has_begun: &mut bool,
     ) -> Result<(), Failure> {

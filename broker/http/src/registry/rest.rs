@@ -9,11 +9,12 @@ use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use ringlog_broker_base::limits::{MAX_REGISTRY_BODY_BYTES, MAX_REGISTRY_REPLIES_BYTES};
 use ringlog_reactor::cold::ColdSort;
-use ringlog_schemas::registry::{Code, Fields, Mode, Pick, Proposal, Refusal, State, Version};
+use ringlog_schemas::registry::{Code, Fields, Mode, Pick, Plan, Proposal, Refusal, State, Version};
 use ringlog_security::access::Operation;
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use super::log::Decide;
 use super::visit::Visit;
 use crate::body;
 use crate::problem::{self, Problem};
@@ -145,6 +146,17 @@ fn parse_id(text: &str) -> Result<u32, Refusal> {
     text.trim().parse().map_err(|_| Code::UNKNOWN_SCHEMA.because(format!("Schema {text} not found")))
 }
 
+/// Boxes a decision. `to_json` converts its answer.
+fn with_json_answer<T: 'static>(
+    decide: impl Fn(&State) -> Result<Plan<T>, Refusal> + Send + Sync + 'static,
+    to_json: fn(T) -> Value,
+) -> Decide {
+    Box::new(move |state| {
+        let Plan { records, cleanup, answer } = decide(state)?;
+        Ok(Plan { records, cleanup, answer: to_json(answer) })
+    })
+}
+
 /// The resource of an audit record.
 fn named(subject: Option<&str>) -> String {
     subject.map_or("schema registry".to_owned(), |subject| format!("subject {subject}"))
@@ -239,8 +251,8 @@ impl Call {
     async fn reserve_ids(&self) -> Reply {
         self.visit.check(Operation::AlterConfigs, None).await?;
         let fields = self.fields()?;
-        let decide = move |state: &State| state.reserve_ids(&fields);
-        let describe = |id: &u32| format!("ids up to {id} of {}", named(None));
+        let decide = with_json_answer(move |state| state.reserve_ids(&fields), Value::from);
+        let describe = Box::new(|id: &Value| format!("ids up to {id} of {}", named(None)));
         Ok(json!({ "maxId": self.visit.change("alter-configs", decide, describe).await? }))
     }
 
@@ -326,15 +338,16 @@ impl Call {
         let proposal = Arc::new(proposal);
         let decide = {
             let (subject, proposal) = (subject.clone(), Arc::clone(&proposal));
-            move |state: &State| state.register(&subject, &proposal)
+            with_json_answer(move |state| state.register(&subject, &proposal), Value::from)
         };
-        let registered =
-            self.visit.change("register", decide, move |id| format!("schema {id} in {name}")).await;
+        let describe = Box::new(move |id: &Value| format!("schema {id} in {name}"));
+        let registered = self.visit.change("register", decide, describe).await;
         // A serializer registers its schema at each start, which must also work without a quorum.
         let id = registered.or_else(|refusal| {
             let known = (refusal.code == Code::STORE_FAILED)
                 .then(|| self.visit.log.view().state.register(&subject, &proposal).ok());
-            known.flatten().filter(|plan| plan.records.is_empty()).map(|plan| plan.answer).ok_or(refusal)
+            let unchanged = known.flatten().filter(|plan| plan.records.is_empty());
+            unchanged.map(|plan| Value::from(plan.answer)).ok_or(refusal)
         })?;
         Ok(json!({ "id": id }))
     }
@@ -345,23 +358,24 @@ impl Call {
 
     async fn delete_subject(&self, subject: &str) -> Reply {
         self.visit.check(Operation::Delete, Some(subject)).await?;
-        let ((permanent, action), name, subject) =
-            (self.kind_of_delete(), named(Some(subject)), subject.to_owned());
-        let decide = move |state: &State| state.delete_subject(&subject, permanent);
-        Ok(json!(self.visit.change(action, decide, |_| name).await?))
+        let (permanent, action) = self.kind_of_delete();
+        let name = named(Some(subject));
+        let subject = subject.to_owned();
+        let decide = with_json_answer(move |state| state.delete_subject(&subject, permanent), Value::from);
+        self.visit.change(action, decide, Box::new(|_| name)).await
     }
 
     async fn delete_version(&self, subject: &str, pick: Pick) -> Reply {
         self.visit.check(Operation::Delete, Some(subject)).await?;
-        let ((permanent, action), name, subject) =
-            (self.kind_of_delete(), named(Some(subject)), subject.to_owned());
+        let (permanent, action) = self.kind_of_delete();
+        let name = named(Some(subject));
+        let subject = subject.to_owned();
         // A second attempt must not delete the version before the one that was the latest.
         let latest = |state: &State| Ok(Pick::Number(state.newest(&subject, permanent)?.number));
         let pick = if pick == Pick::Latest { self.visit.current(latest).await? } else { pick };
         let decide = move |state: &State| state.delete_version(&subject, pick, permanent);
-        Ok(json!(
-            self.visit.change(action, decide, move |number| format!("version {number} of {name}")).await?
-        ))
+        let describe = Box::new(move |number: &Value| format!("version {number} of {name}"));
+        self.visit.change(action, with_json_answer(decide, Value::from), describe).await
     }
 
     async fn config(&self, subject: Option<&str>) -> Reply {
@@ -377,7 +391,7 @@ impl Call {
             Some(fields) => state.set_config(subject.as_deref(), fields),
             None => state.delete_config(subject.as_deref()),
         };
-        Ok(self.visit.change("alter-configs", decide, |_| name).await?.into())
+        self.visit.change("alter-configs", with_json_answer(decide, Value::from), Box::new(|_| name)).await
     }
 
     async fn mode(&self, subject: Option<&str>) -> Reply {
@@ -401,7 +415,8 @@ impl Call {
             Some(mode) => state.set_mode(subject.as_deref(), mode, force),
             None => state.delete_mode(subject.as_deref()),
         };
-        let describe = move |_: &Mode| format!("mode of {name}: {}", wanted.map_or("default", Mode::name));
-        Ok(json!({ "mode": self.visit.change("alter-configs", decide, describe).await?.name() }))
+        let decide = with_json_answer(decide, |mode| json!({ "mode": mode.name() }));
+        let describe = move |_: &Value| format!("mode of {name}: {}", wanted.map_or("default", Mode::name));
+        self.visit.change("alter-configs", decide, Box::new(describe)).await
     }
 }

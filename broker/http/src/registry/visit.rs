@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use ringlog_broker_base::limits::MAX_SUBJECTS_IN_A_CHECK;
 use ringlog_broker_base::security::caller::Caller;
-use ringlog_schemas::registry::{Code, Pick, Plan, Refusal, State, Version};
+use ringlog_schemas::registry::{Code, Pick, Refusal, State, Version};
 use ringlog_security::access::Operation;
+use serde_json::Value;
 
 use super::host::Host;
-use super::log::Log;
+use super::log::{Decide, Log};
 
 /// One request of a user.
 #[derive(Clone)]
@@ -143,12 +144,12 @@ impl Visit {
 
     /// Makes a change that was checked. `describe` gives the resource of its audit record. The change ends
     /// also if the client leaves, because it may consist of several records.
-    pub async fn change<T: Send + Sync + 'static>(
+    pub async fn change(
         &self,
         action: &'static str,
-        decide: impl Fn(&State) -> Result<Plan<T>, Refusal> + Send + Sync + 'static,
-        describe: impl FnOnce(&T) -> String + Send + 'static,
-    ) -> Result<T, Refusal> {
+        decide: Decide,
+        describe: Box<dyn FnOnce(&Value) -> String + Send>,
+    ) -> Result<Value, Refusal> {
         let Visit { log, host, caller } = self.clone();
         let changing = tokio::spawn(async move {
             let (answer, has_written) = log.change(decide).await?;
