@@ -64,17 +64,17 @@ pub fn write<T>(metrics: &[Metric<T>], from: &T, format: Format) -> String {
 impl Series<'_> {
     /// Adds a series, with a value for each label.
     pub fn add(&mut self, labels: &[&dyn Display], value: impl Display) {
-        self.line("", labels, None, value);
+        self.line("", labels, None, &value);
     }
 
     /// Adds the series of a histogram.
     pub fn add_histogram(&mut self, labels: &[&dyn Display], latencies: &Latencies) {
         for (bound, count) in latencies.buckets() {
-            self.line("_bucket", labels, Some(&format_args!("{:?}", bound.as_secs_f64())), count);
+            self.line("_bucket", labels, Some(&format_args!("{:?}", bound.as_secs_f64())), &count);
         }
-        self.line("_bucket", labels, Some(&"+Inf"), latencies.count());
-        self.line("_count", labels, None, latencies.count());
-        self.line("_sum", labels, None, latencies.sum().as_secs_f64());
+        self.line("_bucket", labels, Some(&"+Inf"), &latencies.count());
+        self.line("_count", labels, None, &latencies.count());
+        self.line("_sum", labels, None, &latencies.sum().as_secs_f64());
     }
 
     fn line(
@@ -82,7 +82,7 @@ impl Series<'_> {
         suffix: &str,
         values: &[&dyn Display],
         bound: Option<&dyn Display>,
-        value: impl Display,
+        value: &dyn Display,
     ) {
         assert_eq!(values.len(), self.labels.len(), "{} has a value for each label", self.name);
         self.page.extend([PREFIX, self.name, suffix]);

@@ -4,6 +4,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::ops::RangeInclusive;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -41,18 +42,20 @@ impl<T: Clone + 'static> Refreshed<T> {
         if is_valid || self.asked_at.get().is_some() {
             return;
         }
-        let (this, asked_at) = (Rc::clone(self), Instant::now());
+        let asked_at = Instant::now();
         self.asked_at.set(Some(asked_at));
-        // Two tasks, so that the work also ends after a panic.
-        let making = spawn_local(make);
-        spawn_local(async move {
-            let made = making.await.ok().flatten();
-            let valid_for =
-                (asked_at.elapsed() * USED_FOR).clamp(*this.valid_for.start(), *this.valid_for.end());
-            this.last.replace(made.map(|value| (value, Instant::now() + valid_for)));
-            assert_eq!(this.asked_at.take(), Some(asked_at), "it is made once at a time");
-            this.made.notify_waiters();
-        });
+        let made = Rc::new(Cell::new(None));
+        let result = Rc::clone(&made);
+        let this = Rc::clone(self);
+        let work = async move { result.set(make.await) };
+        spawn_then(Box::pin(work), Box::new(move || this.store(made.take(), asked_at)));
+    }
+
+    fn store(&self, made: Option<T>, asked_at: Instant) {
+        let valid_for = (asked_at.elapsed() * USED_FOR).clamp(*self.valid_for.start(), *self.valid_for.end());
+        self.last.replace(made.map(|value| (value, Instant::now() + valid_for)));
+        assert_eq!(self.asked_at.take(), Some(asked_at), "it is made once at a time");
+        self.made.notify_waiters();
     }
 
     /// Waits for the next value until its work has taken `limit`. Returns the newest one then, which may be
@@ -68,6 +71,15 @@ impl<T: Clone + 'static> Refreshed<T> {
     pub fn awaited_for(&self) -> Duration {
         self.asked_at.get().map_or(Duration::ZERO, |at| at.elapsed())
     }
+}
+
+/// Runs `work` in a task. A second task calls `then` after it, so that this also happens after a panic.
+fn spawn_then(work: Pin<Box<dyn Future<Output = ()>>>, then: Box<dyn FnOnce()>) {
+    let working = spawn_local(work);
+    spawn_local(async move {
+        let _done_or_panicked = working.await;
+        then();
+    });
 }
 
 #[cfg(test)]

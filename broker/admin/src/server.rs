@@ -92,6 +92,11 @@ pub struct Server {
     has_console: bool,
 }
 
+/// A connection with or without TLS. As a trait object, both kinds share one copy of hyper's server.
+trait Stream: AsyncRead + AsyncWrite + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
+
 /// What a request is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -178,7 +183,7 @@ impl Server {
             self.observer.stage.security().and_then(|security| security.secrets().acceptor(&self.listener));
         let Some(acceptor) = acceptor.filter(|_| first == [TLS_HANDSHAKE]) else {
             let caller = Caller::new(Arc::clone(&self.listener), address, false);
-            self.serve(socket, Visitor { caller, certificate: None }, place).await;
+            self.serve(Box::new(socket), Visitor { caller, certificate: None }, place).await;
             return Ok(());
         };
         let (caller, (settings, explain)) =
@@ -187,7 +192,7 @@ impl Server {
             Ok(stream) => {
                 let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
                 let certificate = chain.first().map(|leaf| leaf.to_vec());
-                self.serve(stream, Visitor { caller, certificate }, place).await;
+                self.serve(Box::new(stream), Visitor { caller, certificate }, place).await;
             }
             Err(error) => {
                 if let Some((error, cores)) = explain(&error).zip(self.observer.stage.active_cores()) {
@@ -200,7 +205,7 @@ impl Server {
         Ok(())
     }
 
-    async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin, caller: Visitor, place: &Place) {
+    async fn serve(&self, stream: Box<dyn Stream>, caller: Visitor, place: &Place) {
         let is_patient = Cell::new(false);
         let answer = |request: Request<Incoming>| {
             let (caller, kind) = (caller.clone(), self.kind_of(request.uri().path()));
