@@ -37,15 +37,15 @@ impl MayLackTopic for OpenError {
 
 /// The failure of a command that reads or changes a topic.
 pub fn about(admin: &Admin, topic: &str, error: impl MayLackTopic) -> Failure {
-    explain(admin, topic, error, true)
+    explain(admin, topic, &error, true)
 }
 
 /// The failure of a command that deletes a topic.
 pub fn about_deletion(admin: &Admin, topic: &str, error: impl MayLackTopic) -> Failure {
-    explain(admin, topic, error, false)
+    explain(admin, topic, &error, false)
 }
 
-fn explain(admin: &Admin, topic: &str, error: impl MayLackTopic, is_wanted: bool) -> Failure {
+fn explain(admin: &Admin, topic: &str, error: &dyn MayLackTopic, is_wanted: bool) -> Failure {
     if !error.lacks_topic() {
         return Failure::said(error);
     }

@@ -94,7 +94,11 @@ impl Output {
     pub fn print(&mut self, print: impl FnOnce(&mut Vec<u8>) -> io::Result<()>) -> Result<(), Failure> {
         let mut text = Vec::new();
         print(&mut text).map_err(Failure::said)?;
-        self.print_raw(|out| out.write_all(escape::lines(&String::from_utf8_lossy(&text)).as_bytes()))
+        self.print_escaped(&text)
+    }
+
+    fn print_escaped(&mut self, text: &[u8]) -> Result<(), Failure> {
+        self.print_raw(|out| out.write_all(escape::lines(&String::from_utf8_lossy(text)).as_bytes()))
     }
 
     /// Prints this program's own text, which may command the terminal.
@@ -105,7 +109,11 @@ impl Output {
 
     /// Writes one value as JSON, for people and programs.
     pub fn write_json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
-        let text = serde_json::to_string_pretty(value).map_err(Failure::said)?;
+        self.write_json_text(serde_json::to_string_pretty(value))
+    }
+
+    fn write_json_text(&mut self, text: serde_json::Result<String>) -> Result<(), Failure> {
+        let text = text.map_err(Failure::said)?;
         self.print_raw(|out| writeln!(out, "{}", escape::json(&text)))
     }
 
@@ -130,14 +138,25 @@ impl Output {
         head: [&str; N],
         rows: impl Iterator<Item = [String; N]>,
     ) -> Result<(), Failure> {
-        let plain = |cell: String| escape::one_line(&cell).into_owned();
-        let rows: Vec<_> =
-            [head.map(str::to_owned)].into_iter().chain(rows.map(|row| row.map(plain))).collect();
-        let widths: [_; N] =
-            std::array::from_fn(|at| rows.iter().map(|row| row[at].chars().count()).max().unwrap_or(0));
+        self.write_rows(&head, &mut rows.map(Vec::from))
+    }
+
+    /// Has no type parameter, so all tables share its code.
+    #[inline(never)]
+    fn write_rows(
+        &mut self,
+        head: &[&str],
+        rows: &mut dyn Iterator<Item = Vec<String>>,
+    ) -> Result<(), Failure> {
+        let escaped =
+            |row: Vec<String>| Vec::from_iter(row.iter().map(|cell| escape::one_line(cell).into_owned()));
+        let titles = Vec::from_iter(head.iter().map(|title| (*title).to_owned()));
+        let rows: Vec<_> = [titles].into_iter().chain(rows.map(escaped)).collect();
+        let width = |at: usize| rows.iter().map(|row| row[at].chars().count()).max().unwrap_or(0);
+        let widths: Vec<usize> = (0..head.len()).map(width).collect();
         for row in &rows {
             let line: String =
-                row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect();
+                row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}  ")).collect();
             self.write(|out| writeln!(out, "{}", line.trim_end()))?;
         }
         self.flush()

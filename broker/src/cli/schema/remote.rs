@@ -101,10 +101,16 @@ impl Remote {
         path: &str,
         body: Option<&Value>,
     ) -> Result<T, Refused> {
-        let silent = |why: &dyn fmt::Display| Refused {
-            status: None,
-            why: format!("no schema registry answers at {self}: {why}"),
-        };
+        serde_json::from_slice(&self.exchange(method, path, body)?).map_err(|why| self.no_answer(&why))
+    }
+
+    fn no_answer(&self, why: &dyn fmt::Display) -> Refused {
+        Refused { status: None, why: format!("no schema registry answers at {self}: {why}") }
+    }
+
+    /// Sends a request, and returns the body of a successful reply.
+    fn exchange(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Vec<u8>, Refused> {
+        let silent = |why: &dyn fmt::Display| self.no_answer(why);
         let mut request = Request::builder().method(method).uri(format!("{self}{path}"));
         request =
             self.authorization.iter().fold(request, |request, login| request.header("authorization", login));
@@ -117,7 +123,7 @@ impl Remote {
         let bytes =
             answer.body_mut().with_config().limit(ANSWER_BYTES).read_to_vec().map_err(|why| silent(&why))?;
         if answer.status().is_success() {
-            return serde_json::from_slice(&bytes).map_err(|why| silent(&why));
+            return Ok(bytes);
         }
         let error = serde_json::from_slice::<Value>(&bytes).unwrap_or_default();
         match (error["error_code"].as_u64(), error["message"].as_str()) {
