@@ -19,7 +19,7 @@ pub trait RequestBody: Sized {
 /// The body of a reply.
 pub trait ReplyBody {
     /// Whether the header has tagged fields.
-    fn is_header_flexible(version: i16) -> bool;
+    fn is_header_flexible(&self, version: i16) -> bool;
     /// The length in bytes.
     ///
     /// # Errors
@@ -44,7 +44,7 @@ macro_rules! kinds {
         }
 
         impl ReplyBody for $reply {
-            fn is_header_flexible(version: i16) -> bool {
+            fn is_header_flexible(&self, version: i16) -> bool {
                 Self::header_version(version) > 0
             }
 

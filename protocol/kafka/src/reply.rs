@@ -10,11 +10,11 @@ use crate::request::{LENGTH_BYTES, RequestError};
 ///
 /// # Errors
 /// [`RequestError::Reply`] if a string is too long for this version.
-pub fn encode<T: ReplyBody>(version: i16, correlation: i32, body: &T) -> Result<Bytes, RequestError> {
+pub fn encode(version: i16, correlation: i32, body: &dyn ReplyBody) -> Result<Bytes, RequestError> {
     let not_encodable = |error: anyhow::Error| RequestError::Reply(error.to_string());
     let mut frame = BytesMut::with_capacity(16 + body.length(version).map_err(not_encodable)?);
     frame.put_i32(0);
-    put_header(&mut frame, correlation, T::is_header_flexible(version));
+    put_header(&mut frame, correlation, body.is_header_flexible(version));
     body.write(&mut frame, version).map_err(not_encodable)?;
     let length = (frame.len() - LENGTH_BYTES) as i32;
     frame[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());

@@ -90,8 +90,12 @@ impl Request {
     /// # Errors
     /// [`RequestError::Field`], for example when a string is not UTF-8.
     pub fn body<T: RequestBody>(&self) -> Result<T, RequestError> {
-        T::read(self.body.clone(), self.version).map_err(|error| RequestError::Field(error.to_string()))
+        T::read(self.body.clone(), self.version).map_err(invalid_field)
     }
+}
+
+fn invalid_field(error: anyhow::Error) -> RequestError {
+    RequestError::Field(error.to_string())
 }
 
 /// Reads the length of a compact string: one more than its bytes, with seven bits in each byte.

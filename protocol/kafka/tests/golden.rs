@@ -8,7 +8,7 @@ mod common;
 use bytes::{Bytes, BytesMut};
 use common::{golden, is_of_library, with_kinds};
 use kafka_protocol::messages::*;
-use kafka_protocol::protocol::{Decodable, Encodable};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 use ringlog_kafka::fetched::{self, FetchedPartition, FetchedTopic};
 use ringlog_kafka::group_log::{Committed, Entry, Generation, MemberInfo, MemberPartitions, StoredMember};
 use ringlog_kafka::kinds::{ReplyBody, RequestBody};
@@ -34,8 +34,8 @@ fn request_again<T: RequestBody + Encodable>(request: &Request) -> Bytes {
 }
 
 /// Decodes a reply and encodes it again, without the length.
-fn reply_again<T: ReplyBody + Decodable>(version: i16, mut frame: Bytes) -> Bytes {
-    let _header = frame.split_to(if T::is_header_flexible(version) { 5 } else { 4 });
+fn reply_again<T: ReplyBody + Decodable + HeaderVersion>(version: i16, mut frame: Bytes) -> Bytes {
+    let _header = frame.split_to(if T::header_version(version) > 0 { 5 } else { 4 });
     let body = T::decode(&mut frame, version).expect("a valid reply");
     reply::encode(version, CORRELATION, &body).expect("a valid reply").split_off(LENGTH_BYTES)
 }

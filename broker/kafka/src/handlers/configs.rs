@@ -226,9 +226,9 @@ fn describe_one(setting: &Described, source: i8, with_synonyms: bool) -> Describ
 
 /// Changes settings, on the controller's core.
 pub async fn alter(call: &Call, asked: IncrementalAlterConfigsRequest) -> IncrementalAlterConfigsResponse {
-    let name_of = |resource: &AlterConfigsResource| resource.resource_name.clone();
-    let plan = |resource: &AlterConfigsResource| plan_change(call, resource);
-    let done = change_all(call, &asked.resources, (name_of, plan), asked.validate_only).await;
+    let names = asked.resources.iter().map(|resource| resource.resource_name.clone()).collect();
+    let plan = |at: usize| plan_change(call, &asked.resources[at]);
+    let done = change_all(call, names, &plan, asked.validate_only).await;
     let responses = asked.resources.into_iter().zip(done).map(|(resource, done)| {
         let (code, message) = number_and_message(done);
         AlterConfigsResourceResponse::default()
@@ -314,19 +314,18 @@ fn find_target(call: &Call, resource_type: i8, name: &str) -> Result<Target, Ref
 }
 
 /// Changes topics, all at the same time, and groups. If a request has a topic twice, the second change is
-/// planned after the first one is made.
-async fn change_all<T>(
+/// planned after the first one is made. `plan` gets an index into `names`.
+async fn change_all(
     call: &Call,
-    mut left: &[T],
-    (name_of, plan): (impl Fn(&T) -> StrBytes, impl Fn(&T) -> Planned),
+    names: Vec<StrBytes>,
+    plan: &dyn Fn(usize) -> Planned,
     only_check: bool,
 ) -> Vec<Result<(), Refusal>> {
-    let mut results = Vec::with_capacity(left.len());
-    while !left.is_empty() {
+    let mut results = Vec::with_capacity(names.len());
+    while results.len() < names.len() {
         let mut seen = BTreeSet::new();
-        let different = left.iter().take_while(|one| seen.insert(name_of(one)));
-        let planned: Vec<Planned> = different.map(&plan).collect();
-        left = &left[planned.len()..];
+        let different = (results.len()..names.len()).take_while(|at| seen.insert(&names[*at]));
+        let planned: Vec<Planned> = different.map(plan).collect();
         let valid = planned.iter().flatten().flatten().filter_map(|(target, changes)| match target {
             Target::Topic(topic) => Some((topic, changes)),
             Target::Group(_) | Target::Cluster(_) => None,
@@ -370,8 +369,9 @@ async fn change_all<T>(
 /// Replaces all settings, on the controller's core. Those that the request does not name get their
 /// defaults.
 pub async fn replace(call: &Call, asked: AlterConfigsRequest) -> AlterConfigsResponse {
-    let name_of = |resource: &alter_configs_request::AlterConfigsResource| resource.resource_name.clone();
-    let plan = |resource: &alter_configs_request::AlterConfigsResource| {
+    let names = asked.resources.iter().map(|resource| resource.resource_name.clone()).collect();
+    let plan = |at: usize| {
+        let resource = &asked.resources[at];
         let target = find_target(call, resource.resource_type, &resource.resource_name)?;
         let set = resource.configs.iter();
         let set = set.map(|config| (config.name.to_string(), config.value.as_deref().map(trimmed)));
@@ -386,7 +386,7 @@ pub async fn replace(call: &Call, asked: AlterConfigsRequest) -> AlterConfigsRes
         };
         Ok(Some((target, changes)))
     };
-    let done = change_all(call, &asked.resources, (name_of, plan), asked.validate_only).await;
+    let done = change_all(call, names, &plan, asked.validate_only).await;
     let responses = asked.resources.into_iter().zip(done).map(|(resource, done)| {
         let (code, message) = number_and_message(done);
         alter_configs_response::AlterConfigsResourceResponse::default()
