@@ -4,10 +4,10 @@
 
 use bytes::{Buf, Bytes};
 use ringlog_broker_base::limits::{MAX_PARTITIONS, REASSEMBLY_FREE_BYTES};
-use ringlog_kafka::StrBytes;
 use ringlog_kafka::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ringlog_kafka::messages::{ApiKey, ProduceRequest, TopicName, TransactionalId};
 use ringlog_kafka::request::RequestError;
+use ringlog_kafka::{MAX_VARINT_BYTES, StrBytes, varint};
 use ringlog_protocol::limits::MAX_FRAME_BYTES;
 
 use super::client::Client;
@@ -105,15 +105,16 @@ impl Fields<'_, '_> {
     }
 
     async fn varint(&mut self) -> Result<usize, Ending> {
-        let mut value = 0;
-        for shift in (0..35).step_by(7) {
-            let byte = self.number(1).await? as u8;
-            value |= usize::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
+        let mut bytes = [0; MAX_VARINT_BYTES];
+        for byte in &mut bytes {
+            *byte = self.number(1).await? as u8;
+            if *byte < 0x80 {
                 break;
             }
         }
-        Ok(value)
+        // The last possible byte ends the number, whatever its highest bit is.
+        bytes[MAX_VARINT_BYTES - 1] &= 0x7f;
+        Ok(varint(&mut &bytes[..]).expect("the last byte ends the number"))
     }
 
     /// The length of a text, an array or a batch. It has so many bytes, unless it is compact. Null has none.

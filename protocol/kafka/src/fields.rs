@@ -5,6 +5,9 @@ use bytes::{Buf, BufMut};
 /// The number of tagged fields, of which there are none.
 pub const NO_TAGS: u8 = 0;
 
+/// The longest varint, which holds 32 bits.
+pub const MAX_VARINT_BYTES: usize = 5;
+
 /// Adds a string whose length is compact: zero for none, otherwise one more than its bytes.
 pub fn put_compact(to: &mut Vec<u8>, text: Option<&str>) {
     put_varint(to, text.map_or(0, |text| text.len() + 1));
@@ -36,10 +39,12 @@ pub fn put_varint(to: &mut impl BufMut, mut value: usize) {
     to.put_u8(value as u8);
 }
 
+/// Reads an unsigned number with seven bits in each byte. `None` if it is incomplete, or longer than
+/// [`MAX_VARINT_BYTES`].
 #[inline]
 pub fn varint(from: &mut &[u8]) -> Option<usize> {
     let mut value = 0;
-    for shift in (0..35).step_by(7) {
+    for shift in (0..7 * MAX_VARINT_BYTES).step_by(7) {
         let byte = from.try_get_u8().ok()?;
         value |= usize::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {

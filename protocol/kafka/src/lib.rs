@@ -30,6 +30,7 @@ pub mod transaction_log;
 mod writer;
 
 pub use cursor::{Header, Items, Topic};
+pub use fields::{MAX_VARINT_BYTES, varint};
 pub use kafka_protocol::ResponseError as Code;
 pub use kafka_protocol::messages;
 pub use kafka_protocol::protocol::{self, StrBytes};

@@ -3,6 +3,7 @@
 use bytes::{Buf, Bytes};
 use kafka_protocol::protocol::StrBytes;
 
+use crate::fields::varint;
 use crate::kinds::RequestBody;
 use crate::shape::{Shape, ShapeError, after_tags, find};
 
@@ -73,16 +74,15 @@ impl Request {
     /// # Errors
     /// [`RequestError`], if there is no valid string.
     pub fn first_string(&self) -> Result<StrBytes, RequestError> {
-        let mut body = self.body.clone();
+        let mut rest = &self.body[..];
         let is_flexible = find(self.key, self.version).is_some_and(|shape| shape.is_flexible());
-        let length = match is_flexible {
-            true => compact_length(&mut body)?,
-            false => body.try_get_i16().map_err(|_| ShapeError::TooShort)?.max(0) as usize,
+        let length = if is_flexible {
+            varint(&mut rest).ok_or(ShapeError::TooShort)?.saturating_sub(1)
+        } else {
+            rest.try_get_i16().map_err(|_| ShapeError::TooShort)?.max(0) as usize
         };
-        if length > body.len() {
-            return Err(ShapeError::TooShort.into());
-        }
-        StrBytes::from_utf8(body.split_to(length)).map_err(|error| RequestError::Field(error.to_string()))
+        let text = rest.get(..length).ok_or(ShapeError::TooShort)?;
+        StrBytes::from_utf8(self.body.slice_ref(text)).map_err(|error| RequestError::Field(error.to_string()))
     }
 
     /// Decodes the body. Its strings and batches are slices of the request.
@@ -96,19 +96,6 @@ impl Request {
 
 fn invalid_field(error: anyhow::Error) -> RequestError {
     RequestError::Field(error.to_string())
-}
-
-/// Reads the length of a compact string: one more than its bytes, with seven bits in each byte.
-fn compact_length(bytes: &mut Bytes) -> Result<usize, ShapeError> {
-    let (mut length, mut shift) = (0, 0);
-    loop {
-        let byte = bytes.try_get_u8().map_err(|_| ShapeError::TooShort)?;
-        length |= usize::from(byte & 0x7f) << shift;
-        shift += 7;
-        if byte & 0x80 == 0 || shift > 28 {
-            return Ok(length.saturating_sub(1));
-        }
-    }
 }
 
 /// Reads the client's name. Its length is never compact.

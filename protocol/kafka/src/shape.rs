@@ -13,6 +13,7 @@
 //! Bytes after the last field are ignored, as Kafka does. librdkafka 2.16 sends three of them when it asks
 //! for the metadata of all topics.
 
+use crate::fields::varint;
 use crate::shapes::{REPLIES, SHAPES};
 
 /// The most elements of all arrays in a request. One for each partition of the largest node is allowed.
@@ -178,16 +179,7 @@ impl Walk<'_> {
     }
 
     fn varint(&mut self) -> Result<usize, ShapeError> {
-        let mut value = 0;
-        for shift in (0..35).step_by(7) {
-            let (&byte, rest) = self.left.split_first().ok_or(ShapeError::TooShort)?;
-            self.left = rest;
-            value |= usize::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Ok(value);
-            }
-        }
-        Err(ShapeError::TooShort)
+        varint(&mut self.left).ok_or(ShapeError::TooShort)
     }
 
     fn tags(&mut self, known: &[u8]) -> Result<(), ShapeError> {
