@@ -9,7 +9,7 @@ use ringlog_reactor::units::span;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 
 /// The bytes of the bodies that handlers have.
 static BODIES: Semaphore = Semaphore::const_new(MAX_HTTP_BODIES_BYTES);

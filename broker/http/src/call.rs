@@ -11,7 +11,7 @@ use ringlog_broker_base::limits::MAX_HTTP_BODY_BYTES;
 use tokio::sync::SemaphorePermit;
 
 use crate::body;
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 use crate::query::Query;
 use crate::registry::Registry;
 use crate::users::{Inner, User, Users};

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::call::{Answer, Call};
-use crate::problem::{Problem, reply};
+use crate::describe::problem::Problem;
+use crate::reply::reply;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,7 +31,7 @@ pub async fn offsets(call: Call) -> Answer {
 }
 
 pub async fn set_offsets(mut call: Call, body: Body) -> Answer {
-    let body = crate::json::without_mark(call.receive(body).await?).map_err(Problem::invalid)?;
+    let body = crate::describe::json::without_mark(call.receive(body).await?).map_err(Problem::invalid)?;
     let Offsets { offsets } = serde_json::from_slice(&body).map_err(|error| {
         Problem::invalid(format!(
             r#"{error}; expected {{"offsets":[{{"topic":"orders","partition":0,"offset":17}}]}}"#

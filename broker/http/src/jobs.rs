@@ -23,9 +23,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::call::{Answer, Call};
 use crate::cancel::Cancel;
-use crate::json;
-use crate::problem::{Problem, reply};
+use crate::describe::json;
+use crate::describe::problem::Problem;
 use crate::reading::bytes_of;
+use crate::reply::reply;
 
 const LOCKS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(12);
 const USUAL_LOCK: Duration = Duration::from_secs(30);

@@ -8,8 +8,8 @@
 //! client (`users`): the client library, which acts as the user. So the leader of a partition checks ACLs and
 //! quotas, as for any client.
 //!
-//! `json` and `position` are the forms of records and offsets that the command line has too. `registry` is
-//! the schema registry, and `console` has the pages for people, with the `figures` of all nodes.
+//! `describe` has all that the command line shares with this crate. `registry` is the schema registry, and
+//! `console` has the pages for people, with the `figures` of all nodes.
 #![forbid(unsafe_code)]
 
 mod body;
@@ -23,18 +23,14 @@ pub mod figures;
 mod filter;
 mod groups;
 mod jobs;
-pub mod json;
-pub mod letters;
-pub mod position;
-mod problem;
 mod produce;
 mod query;
 mod read;
 mod reading;
 pub mod registry;
+mod reply;
 mod rest_proxy;
 mod routes;
-pub mod setting_values;
 mod stream;
 mod users;
 
@@ -49,7 +45,7 @@ use tokio::runtime::{Builder, Handle};
 use tower_service::Service;
 
 use self::cancel::Cancel;
-pub use self::problem::Problem;
+pub use self::describe::problem::Problem;
 use self::registry::Registry;
 pub use self::routes::has_path;
 pub use self::stream::keep_event_source;
@@ -104,7 +100,7 @@ impl Api {
                 Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", why).into_reply()
             }
         };
-        problem::guard(&mut response);
+        reply::guard(&mut response);
         response
     }
 }

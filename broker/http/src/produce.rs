@@ -16,9 +16,10 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
 use crate::call::{Answer, Call};
-use crate::json;
-use crate::problem::{Problem, reply};
+use crate::describe::json;
+use crate::describe::problem::Problem;
 use crate::query::Query;
+use crate::reply::reply;
 
 /// The content types of a body with a record in each line. Any other body is one value.
 const JSON_LINES: [&str; 4] =

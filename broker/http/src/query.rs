@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ringlog_reactor::units::parse_span;
 
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 
 /// Names and values, in their order.
 pub struct Query(Vec<(String, String)>);

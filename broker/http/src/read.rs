@@ -12,8 +12,8 @@ use ringlog_client::{Client, ConsumedRecord, ConsumerEvent, ErrorCode, Position}
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::call::{Answer, Call};
-use crate::json;
-use crate::problem::Problem;
+use crate::describe::json;
+use crate::describe::problem::Problem;
 use crate::query::number_in;
 use crate::reading::{PREFETCH_BYTES, Reading, Step};
 

@@ -16,9 +16,9 @@ use tokio::time::{Instant, timeout};
 
 use crate::call::Call;
 use crate::cursor::Cursor;
+use crate::describe::position::{self, Place};
+use crate::describe::problem::Problem;
 use crate::filter::Filter;
-use crate::position::{self, Place};
-use crate::problem::Problem;
 use crate::registry::Registry;
 use crate::users::User;
 

@@ -18,8 +18,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Deserializer, Value, json};
 
 use crate::call::{Answer, Call};
-use crate::problem::{Problem, reply};
+use crate::describe::problem::Problem;
 use crate::produce::deliver;
+use crate::reply::reply;
 
 /// The beginning of its path, which is not below that of the API.
 pub const PREFIX: &str = "/v3/clusters/";
@@ -74,7 +75,9 @@ pub async fn append(call: Call, body: Body) -> Answer {
 }
 
 async fn reports(mut call: Call, body: Body) -> Result<String, Problem> {
-    let all = parse_all(&crate::json::without_mark(call.receive(body).await?).map_err(Problem::invalid)?)?;
+    let all = parse_all(
+        &crate::describe::json::without_mark(call.receive(body).await?).map_err(Problem::invalid)?,
+    )?;
     let records = Vec::from_iter(all.iter().flatten().map(|parsed| parsed.record.clone()));
     let mut results = deliver(&call.inner().await?.producer, call.part("topic"), &records).await.into_iter();
     let report = |parsed: Result<Parsed, Problem>| {

@@ -12,7 +12,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use crate::call::{Answer, Call};
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 use crate::users::Users;
 use crate::{console, descriptions, groups, jobs, produce, read, rest_proxy, stream};
 

@@ -20,9 +20,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::call::{Answer, Call};
 use crate::cursor::Cursor;
-use crate::json;
-use crate::position::Place;
-use crate::problem::Problem;
+use crate::describe::json;
+use crate::describe::position::Place;
+use crate::describe::problem::Problem;
 use crate::reading::{Reading, Step};
 
 /// Events that are ready are sent together, up to this size.

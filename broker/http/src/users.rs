@@ -15,7 +15,7 @@ use ringlog_reactor::marks::mutant;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 
 /// The id of inner clients, in quotas and audit records.
 const CLIENT_ID: &str = "ringlog-http";

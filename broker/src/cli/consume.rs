@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
-use ringlog_broker_http::position::{self, Place};
+use ringlog_broker_http::describe::position::{self, Place};
 use ringlog_client::{
     Admin, AdminError, Client, ConsumeError, Consumer, OffsetInfo, OffsetReset, Position, TopicInfo, block_on,
 };

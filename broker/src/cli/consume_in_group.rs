@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use ringlog_broker_http::position::Place;
+use ringlog_broker_http::describe::position::Place;
 use ringlog_client::{AdminError, GroupBuilder, GroupConsumer, GroupError, block_on, block_on_timeout};
 use ringlog_reactor::{now, say};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use ringlog_broker_http::position::parse_time;
+use ringlog_broker_http::describe::position::parse_time;
 use ringlog_client::Record;
 use ringlog_protocol::headers::DELIVER_AT;
 use ringlog_reactor::units::parse_span;

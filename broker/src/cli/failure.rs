@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::{fmt, io};
 
-use ringlog_broker_http::Problem;
+use ringlog_broker_http::describe::problem::Problem;
 use ringlog_client::AdminError;
 use ringlog_reactor::say;
 use ringlog_reactor::signal::Signal;

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use jiff::Timestamp;
-use ringlog_broker_http::json;
+use ringlog_broker_http::describe::json;
 use ringlog_client::{ConsumedRecord, Header};
 use ringlog_reactor::{escape, say};
 

@@ -1,6 +1,6 @@
 //! Fuzz targets for command-line arguments, for input lines, and for the file of `ringlog apply`.
 
-use ringlog_broker_http::position::{self, Place};
+use ringlog_broker_http::describe::position::{self, Place};
 use ringlog_client::Position;
 use ringlog_fuzz::{Target, Verdict};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
@@ -84,7 +84,9 @@ fn fuzz_json() {
         r#"{"topic":"orders","partition":3,"offset":41,"timestamp":-1,"key":"k","value":"v","headers":[]}"#,
         r#"{"key":{"base64":"/w=="},"value":null,"headers":[{"name":"a","value":null},{"name":"a","value":""}]}"#,
     ];
-    Target::new("json").seeds(seeds).run(|bytes| ringlog_broker_http::json::read(bytes, |_| ()).map(drop));
+    Target::new("json")
+        .seeds(seeds)
+        .run(|bytes| ringlog_broker_http::describe::json::read(bytes, |_| ()).map(drop));
 }
 
 #[test]

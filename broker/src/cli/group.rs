@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use ringlog_broker_http::describe::group::{self, Described, Description, PartitionLine, is_queue, reader};
-use ringlog_broker_http::position::{self, Place};
+use ringlog_broker_http::describe::position::{self, Place};
 use ringlog_client::{Admin, AdminError, ErrorCode, OffsetInfo, block_on};
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::escape::one_line;

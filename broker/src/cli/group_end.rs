@@ -5,7 +5,7 @@ use std::mem;
 use std::ops::Range;
 use std::time::Duration;
 
-use ringlog_broker_http::position::Place;
+use ringlog_broker_http::describe::position::Place;
 use ringlog_client::{AdminError, Client, ConsumedRecord, Position, block_on_timeout};
 use ringlog_reactor::cold::ColdCollect;
 

@@ -22,8 +22,8 @@ use bytes::Bytes;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use indicatif::{ProgressBar, ProgressStyle};
-use ringlog_broker_http::json;
-use ringlog_broker_http::position::LEAST_MILLIS;
+use ringlog_broker_http::describe::json;
+use ringlog_broker_http::describe::position::LEAST_MILLIS;
 use ringlog_client::{
     Ack, Acked, Client, Compression, Delivery, DeliveryError, Position, Producer, Record, Scheduler,
     SendError, TrySendError, block_on, block_on_timeout,

@@ -65,6 +65,9 @@ const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
     ),
 ];
 
+/// A folder, a crate, and the only module of that crate that the folder may name.
+const ONE_MODULE: &[(&str, &str, &str)] = &[("cli", "ringlog_broker_http", "describe")];
+
 /// Some folders.
 enum Rooms {
     Only(&'static [&'static str]),
@@ -107,6 +110,12 @@ pub fn check(tree: &Tree) -> Vec<String> {
         };
         let broken = OUTSIDE.iter().filter(|(paths, rooms, _)| paths.iter().any(is_in) && !rooms.have(&file));
         findings.extend(broken.map(|(_, _, reason)| format!("{file}: names {path}, but {reason}")));
+        for (folder, package, module) in ONE_MODULE {
+            let allowed = format!("{package}::{module}");
+            if room(&file) == Some(*folder) && is_in(package) && !is_in(&allowed.as_str()) {
+                findings.push(format!("{file}: names {path}, but `{folder}/` may use only {allowed}"));
+            }
+        }
     }
     findings
 }
@@ -187,6 +196,13 @@ mod tests {
             assert_eq!(findings("broker", "node", &format!("#[cfg(test)]\nmod tests {{ {code} }}\n")), 0);
             assert_eq!((findings("broker", "node", code), findings("broker", "cli", code)), (1, 1), "{code}");
         }
+    }
+
+    #[test]
+    fn the_command_line_uses_only_describe_of_the_http_crate() {
+        assert_eq!(findings("broker", "cli", "use ringlog_broker_http::describe::{json, topic};\n"), 0);
+        assert_eq!(findings("broker", "cli", "use ringlog_broker_http::{Api, describe::json};\n"), 1);
+        assert_eq!(findings("broker", "node", "use ringlog_broker_http::Api;\n"), 0);
     }
 
     #[test]

@@ -19,11 +19,12 @@ use super::pages::schemas::subject_path;
 use super::visit::Visit;
 use super::words::{address, group_path, in_path, record_path, shown, topic_path};
 use crate::cursor::Cursor;
-use crate::letters::{self, Decision, Gone};
-use crate::problem::Problem;
+use crate::describe::dead_letters::{self, Decision, Gone};
+use crate::describe::problem::Problem;
+use crate::describe::{position, setting_values};
+use crate::produce;
 use crate::query::number_in;
 use crate::registry::{self, Port};
-use crate::{position, produce, setting_values};
 
 /// Each change, and what the next page says.
 const DONE: &[(&str, &str)] = &[
@@ -240,7 +241,7 @@ impl Sent<'_> {
             "redrive" | "discard" => {
                 let decision =
                     if change == "redrive" { Decision::Redrive(Gone::Stop) } else { Decision::Discard };
-                letters::decide_first(
+                dead_letters::decide_first(
                     &self.visit.client,
                     name,
                     self.number("count", 1, MAX_HTTP_RECORDS as u32)? as usize,

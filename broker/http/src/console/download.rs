@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::words::moment;
 use crate::call::{Answer, Call};
-use crate::json;
+use crate::describe::json;
 use crate::reading::{Reading, Step};
 
 const CHUNK_BYTES: usize = 64 << 10;

@@ -13,7 +13,8 @@ use super::value::{FOLD, FOLD_BODY, FOLD_END};
 use super::verdict::Verdict;
 use super::view::{Block, Page};
 use super::words::{address, sentence};
-use crate::problem::{Problem, guard};
+use crate::describe::problem::Problem;
+use crate::reply::guard;
 
 /// The path of the form for a user and a password.
 pub const LOGIN: &str = "/console/login";

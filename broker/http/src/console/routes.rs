@@ -23,7 +23,7 @@ use super::visit::Visit;
 use super::words::{sentence, shown};
 use super::{changes, download};
 use crate::call::{Answer, Call};
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 use crate::users::Users;
 
 type MakePage = for<'a> fn(&'a Visit) -> BoxFuture<'a, Result<Page, Problem>>;

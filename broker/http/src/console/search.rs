@@ -18,8 +18,8 @@ use tokio::time::{Instant, timeout};
 use super::pace::Pace;
 use super::value::preview;
 use crate::call::Call;
+use crate::describe::problem::Problem;
 use crate::filter::Filter;
-use crate::problem::Problem;
 use crate::reading::{bytes_of, decode};
 
 /// The records of a page.

@@ -13,8 +13,8 @@ use tokio::time::{Instant, timeout};
 use super::chart::History;
 use super::host::{Console, Figures};
 use crate::describe::cluster::{NodeStatus, Status};
+use crate::describe::problem::Problem;
 use crate::figures::{Line, Question, Reader, Slot, Subject, Topic, Window};
-use crate::problem::Problem;
 
 /// The time of a chart.
 #[derive(Clone, Copy, PartialEq, Eq)]

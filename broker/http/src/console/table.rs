@@ -7,7 +7,7 @@ use ringlog_reactor::units::grouped;
 use super::chart::Trace;
 use super::form::Form;
 use super::words::{self, UNKNOWN, Unit, address, shown};
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 use crate::query::Query;
 
 const PAGE_ROWS: usize = 100;

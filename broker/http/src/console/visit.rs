@@ -13,7 +13,7 @@ use super::table::{Link, Table};
 use super::words::address;
 use crate::call::Call;
 use crate::describe::cluster;
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 
 /// Until a cluster has run for so many seconds, its charts have the shortest range.
 const YOUNG_FOR: f64 = 1200.0;

@@ -9,8 +9,8 @@ use ringlog_client::{Admin, AdminError, ErrorCode, GroupInfo, GroupMember, Posit
 use ringlog_reactor::cold::ColdCollect;
 use serde::Serialize;
 
+use super::position::ASKED_AT_ONCE;
 use super::{has_code, lacks_topic, queue, topic};
-use crate::position::ASKED_AT_ONCE;
 
 /// A topic and the number of a partition.
 type Partition = (String, u32);

@@ -19,7 +19,7 @@ use super::host::Host;
 use super::log::Log;
 use super::rest::{self, PREFIX};
 use super::visit::Visit;
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 use crate::users::User;
 
 /// The name of the thread that follows `_schemas` and answers the requests.

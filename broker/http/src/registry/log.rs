@@ -23,7 +23,7 @@ use serde_json::Value;
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 use crate::users::User;
 
 /// The id of the registry's inner client, in quotas and audit records.

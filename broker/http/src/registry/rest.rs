@@ -17,7 +17,8 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::log::Decide;
 use super::visit::Visit;
 use crate::body;
-use crate::problem::{self, Problem};
+use crate::describe::problem::Problem;
+use crate::reply;
 
 /// Where the registry is on the admin port.
 pub const PREFIX: &str = "/registry";
@@ -96,12 +97,12 @@ pub fn refuse(problem: Problem) -> Response {
 
 fn error_reply(Refusal { code, message }: &Refusal) -> Response {
     let status = StatusCode::from_u16(code.status()).expect("a code begins with its status");
-    with_type(problem::reply(status, &json!({ "error_code": code.0, "message": message })))
+    with_type(reply::reply(status, &json!({ "error_code": code.0, "message": message })))
 }
 
 fn with_type(mut response: Response) -> Response {
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
-    problem::guard(&mut response);
+    reply::guard(&mut response);
     response
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::ValueEnum;
 use ringlog_broker_base::metadata::topic_config::{REPLICAS, ReplicaSettings, partition_config};
-use ringlog_broker_http::setting_values::plain;
+use ringlog_broker_http::describe::setting_values::plain;
 use ringlog_client::access::{
     Entity, Name, Operation, Pattern, Permission, Rate, Resource, ResourceKind, Rule,
 };

@@ -7,7 +7,9 @@ use clap::{Args, Subcommand, ValueEnum};
 use futures_util::future::BoxFuture;
 use jiff::Timestamp;
 use ringlog_broker_base::metadata::group_config::DEAD_LETTER_TOPIC;
-use ringlog_broker_http::letters::{self, Decision, Letter, Letters, NO_TOPIC, Outcome, STORED_EVERY};
+use ringlog_broker_http::describe::dead_letters::{
+    self, Decision, Letter, Letters, NO_TOPIC, Outcome, STORED_EVERY,
+};
 use ringlog_client::{Client, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::{now, say};
@@ -137,9 +139,9 @@ pub fn run(args: &QueueArgs) -> Result<(), Failure> {
         }
         Action::Redrive { chosen, rate, gone } => {
             let gone = match gone {
-                Gone::Stop => letters::Gone::Stop,
-                Gone::Copy => letters::Gone::Copy,
-                Gone::Skip => letters::Gone::Skip,
+                Gone::Stop => dead_letters::Gone::Stop,
+                Gone::Copy => dead_letters::Gone::Copy,
+                Gone::Skip => dead_letters::Gone::Skip,
             };
             decide(&client, chosen, ("redrove", *rate), Decision::Redrive(gone))
         }

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use ringlog_broker_http::position::Place;
+use ringlog_broker_http::describe::position::Place;
 use ringlog_client::{Admin, AdminError, Job, Queue, block_on, block_on_timeout};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::{now, say};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use ringlog_broker_http::position::parse_time;
+use ringlog_broker_http::describe::position::parse_time;
 use ringlog_client::{Admin, RemoteRequest, RestorePoint, RestoreSpec, StoreAddress, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::{say, wall_clock_ms};

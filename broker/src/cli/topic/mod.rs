@@ -165,7 +165,7 @@ fn parse_partitions(text: &str) -> Result<u32, String> {
 pub fn parse_setting(text: &str) -> Result<(String, String), String> {
     match text.split_once('=').map(|(key, value)| (key.trim(), value.trim())) {
         Some((key, value)) if !key.is_empty() => {
-            Ok((key.to_owned(), ringlog_broker_http::setting_values::plain(key, value)))
+            Ok((key.to_owned(), ringlog_broker_http::describe::setting_values::plain(key, value)))
         }
         _ => Err("expected key=value".to_owned()),
     }

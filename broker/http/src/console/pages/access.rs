@@ -10,7 +10,7 @@ use crate::console::table::{Cell, Look, State, Table};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, counted};
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 
 pub async fn page(visit: &Visit) -> Result<Page, Problem> {
     let (tabs, tab) = visit.tabs(&["Users", "ACLs", "Quotas", "Audit"]);

@@ -15,8 +15,8 @@ use crate::console::host::AuditEntry;
 use crate::console::table::{Cell, Link, Look, State, Table};
 use crate::console::visit::Visit;
 use crate::console::words::{self, record_path, topic_path};
-use crate::position::Place;
-use crate::problem::Problem;
+use crate::describe::position::Place;
+use crate::describe::problem::Problem;
 
 /// The rows of "Recent changes".
 const CHANGES: usize = 5;

@@ -9,7 +9,7 @@ use crate::console::table::{Cell, Look, State, Table};
 use crate::console::view::Page;
 use crate::console::visit::Visit;
 use crate::console::words::{self, counted, topic_path};
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 
 /// So many filters of a session are shown.
 const MOST_FILTERS: usize = 5;

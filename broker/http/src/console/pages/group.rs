@@ -14,9 +14,9 @@ use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, address, counted, group_path, record_path, topic_path};
 use crate::cursor::Cursor;
 use crate::describe::group::{Description, PartitionLine};
+use crate::describe::position;
+use crate::describe::problem::Problem;
 use crate::figures::Subject;
-use crate::position;
-use crate::problem::Problem;
 
 pub async fn page(visit: &Visit, group: &Description) -> Result<Page, Problem> {
     let (name, resource) = (&*group.name, Resource::group(&group.name));

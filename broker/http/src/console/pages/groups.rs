@@ -10,7 +10,7 @@ use crate::console::visit::{Visit, soon};
 use crate::console::words::{counted, topic_path};
 use crate::describe;
 use crate::describe::group::Described;
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 
 pub const SOME_MISSING: &str = "Groups may be missing, because not all nodes could be asked.";
 

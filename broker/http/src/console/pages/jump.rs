@@ -6,7 +6,7 @@ use crate::console::view::{ONLY_VERDICT, Page};
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{group_path, record_path, topic_path};
 use crate::describe;
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 
 pub enum Found {
     /// The address of its page.

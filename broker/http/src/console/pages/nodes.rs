@@ -14,8 +14,8 @@ use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, address, counted, topic_path};
 use crate::describe::cluster::{NodeState, NodeStatus, Status};
+use crate::describe::problem::Problem;
 use crate::figures::{Client, Present, Question, Subject, quantile};
-use crate::problem::Problem;
 
 fn state_cell(node: &NodeStatus) -> Cell {
     let state = match node.state {

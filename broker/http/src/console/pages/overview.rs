@@ -7,8 +7,8 @@ use crate::console::table::{Cell, Link, Table};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, counted, topic_path};
+use crate::describe::problem::Problem;
 use crate::figures::{Subject, quantile};
-use crate::problem::Problem;
 
 /// The rows of the short tables.
 const TOP: usize = 5;

@@ -11,10 +11,10 @@ use crate::console::table::{Cell, Look, State, Table};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, counted, record_path, topic_path};
+use crate::describe::dead_letters::{Letters, NO_TOPIC, TOKIO_TIMER};
+use crate::describe::problem::Problem;
 use crate::describe::queue::{Description, Line};
 use crate::figures::Subject;
-use crate::letters::{Letters, NO_TOPIC, TOKIO_TIMER};
-use crate::problem::Problem;
 
 /// The oldest dead letters that are listed.
 const MOST_LETTERS: usize = 100;

@@ -10,7 +10,7 @@ use crate::console::value::{Code, SHOWN_BYTES, preview};
 use crate::console::view::{Block, ONLY_VERDICT, Page, Record};
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, counted, record_path, shown, topic_path};
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 use crate::read;
 
 /// Further headers are only counted.

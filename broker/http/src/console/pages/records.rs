@@ -16,9 +16,9 @@ use crate::console::view::Records;
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, address, counted, record_path, topic_path};
 use crate::cursor::Cursor;
+use crate::describe::position::{self, Place};
+use crate::describe::problem::Problem;
 use crate::describe::topic::Description;
-use crate::position::{self, Place};
-use crate::problem::Problem;
 
 type Offsets = BTreeMap<u32, Range<i64>>;
 

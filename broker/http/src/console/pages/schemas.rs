@@ -11,7 +11,7 @@ use crate::console::value::Code;
 use crate::console::view::{Block, ONLY_VERDICT, Page};
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{address, counted, in_path};
-use crate::problem::Problem;
+use crate::describe::problem::Problem;
 
 pub fn subject_path(subject: &str, version: Option<i32>) -> String {
     address(

@@ -9,9 +9,9 @@ use crate::console::table::{Cell, Link, Look, State, Table};
 use crate::console::view::{Block, Facts, ONLY_VERDICT, Page, Square};
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, address, counted, topic_path};
+use crate::describe::problem::Problem;
 use crate::describe::topic::{Description, PartitionLine, describe};
 use crate::figures::Subject;
-use crate::problem::Problem;
 
 /// A grid has at most so many partitions.
 const MOST_SQUARES: usize = 1_024;

@@ -14,8 +14,8 @@ use crate::console::table::{Cell, Link, Look, State, Table};
 use crate::console::view::Page;
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, counted, topic_path};
+use crate::describe::problem::Problem;
 use crate::figures::Subject;
-use crate::problem::Problem;
 
 /// While replicas are not in sync, so many topics are asked whether they have one.
 const MOST_ASKED: usize = 500;

@@ -10,7 +10,7 @@ use ringlog_client::{Admin, AdminError, OffsetInfo, Position};
 use ringlog_reactor::units::parse_span;
 use ringlog_reactor::wall_clock_ms;
 
-use crate::problem::Problem;
+use super::problem::Problem;
 
 /// Numbers below this are seconds since 1970, as date(1) prints them. As milliseconds they would be before
 /// March 1973.

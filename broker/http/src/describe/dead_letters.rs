@@ -24,8 +24,8 @@ use ringlog_reactor::escape::one_line;
 use ringlog_reactor::{now, wall_clock_ms};
 use serde::Serialize;
 
-use crate::describe::{has_code, lacks_topic};
-use crate::problem::Problem;
+use super::problem::Problem;
+use super::{has_code, lacks_topic};
 
 /// The code of the problem that a queue has no topic for dead letters.
 pub const NO_TOPIC: &str = "no_dead_letter_topic";
