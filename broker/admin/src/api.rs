@@ -39,11 +39,11 @@ use super::stage::{Phase, Stage};
 
 static CONNECTIONS: Semaphore = Semaphore::const_new(MAX_HTTP_CONNECTIONS);
 
-/// The place of a connection that has used the API. It is kept open, and does not count among those of
-/// probes.
+/// The slot of a connection that has used the API. Such a connection is kept open, and does not count against
+/// the limit for probes.
 pub type Place = OnceCell<(SemaphorePermit<'static>, Reserved)>;
 
-/// The way to the handlers.
+/// Authenticates requests, and passes them to the handlers.
 pub struct Gate {
     console: Console,
     stage: Stage,
@@ -51,7 +51,7 @@ pub struct Gate {
     sessions: Sessions,
     /// The number of this node, and what its pages share.
     node: OnceCell<(u32, Arc<console::Console>)>,
-    /// Each is started by its first request.
+    /// The threads of the API and of the console. Each is started by its first request.
     api: OnceCell<Api>,
     pages: OnceCell<Api>,
 }

@@ -1,4 +1,4 @@
-//! Lends the console the ACLs of this node and the figures of all nodes.
+//! Gives the console access to the ACLs of this node and the figures of all nodes.
 
 use std::pin::Pin;
 use std::rc::Rc;

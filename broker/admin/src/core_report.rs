@@ -41,7 +41,7 @@ pub struct CoreReport {
     pub oldest_operation: Duration,
     pub journal_used: f64,
     pub log_memory_limit: u64,
-    /// In memory, and on disk.
+    /// The latencies of acknowledgements with the ack levels `memory` and `disk`.
     pub acks: [Latencies; 2],
     pub requests: [Vec<Requests>; Listener::COUNT],
     pub clients: Vec<ClientReport>,
@@ -73,7 +73,7 @@ pub struct ClientReport {
 #[derive(Default)]
 pub struct Logs {
     pub quarantined: u64,
-    /// The ids of their topics.
+    /// The ids of the topics with a quarantined partition.
     pub quarantined_topics: BTreeSet<u64>,
     /// By the id of the topic.
     pub bytes: BTreeMap<u64, u64>,
@@ -165,7 +165,7 @@ pub async fn trouble(shard: Rc<Shard>) -> Option<String> {
 pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
     let (shard, mut pace) = (clients.shard(), Pace::new());
     let (logs, queues) = (logs(shard, &mut pace).await, queues::of_shard(shard, &mut pace).await);
-    // A client that leaves during the walk is in one of the two.
+    // A client that leaves during the walk is counted as connected or as departed.
     let (connected, mut transferred, mut reports) = (clients.connected(), clients.departed(), Vec::new());
     for client in connected {
         let (listener, stream) = (client.listener(), client.stream());
@@ -230,7 +230,7 @@ pub async fn of_partitions(shard: Rc<Shard>) -> Vec<PartitionReport> {
     all
 }
 
-/// Only on the controller's core.
+/// Describes the cluster. It runs only on the controller's core.
 pub async fn of_cluster(home: Rc<Shard>) -> ClusterReport {
     let (node, mut pace) = (home.node().number, Pace::new());
     let topics: Vec<_> = home.topics().borrow().iter().cloned().collect();

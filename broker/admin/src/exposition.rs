@@ -15,7 +15,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// The one for a client that sends this `Accept`.
+    /// The format for a client that sends this `Accept`.
     pub fn accepted(accept: &str) -> Format {
         if accept.contains("application/openmetrics-text") { Format::OpenMetrics } else { Format::Text }
     }
@@ -30,13 +30,13 @@ impl Format {
 
 /// A family of series.
 pub struct Metric<T> {
-    /// Without the prefix. That of a counter ends with `_total`.
+    /// The name without the prefix. The name of a counter ends with `_total`.
     pub name: &'static str,
     /// `counter`, `gauge` or `histogram`.
     pub kind: &'static str,
     pub labels: &'static [&'static str],
     pub help: &'static str,
-    /// Adds its series.
+    /// Adds the series of this family.
     pub fill: fn(&T, &mut Series<'_>),
 }
 

@@ -28,7 +28,7 @@ pub type Refusal = (StatusCode, String);
 #[derive(Clone)]
 pub struct Visitor {
     pub caller: Caller,
-    /// Its verified certificate, in DER.
+    /// The client's verified certificate, in DER.
     pub certificate: Option<Vec<u8>>,
 }
 
@@ -62,7 +62,8 @@ fn host_of(address: &str) -> String {
     host.unwrap_or_default().trim_end_matches('.').to_ascii_lowercase()
 }
 
-/// Lets a client of another machine in as the ports for records would, if it may describe the cluster.
+/// Authenticates a client of another machine as the ports for records do, and checks that it may describe the
+/// cluster.
 pub async fn admit(
     observer: &Observer,
     Visitor { caller, certificate }: Visitor,
@@ -118,7 +119,8 @@ fn sasl_message(authorization: &str) -> Option<(Mechanism, Vec<u8>)> {
     Some((Mechanism::Plain, [&[0], &pair[..]].concat()))
 }
 
-/// Runs on a core, so that failures are slowed down, counted and audited like all others.
+/// Authenticates a client. It runs on a core, so that failures are slowed down, counted and audited like all
+/// others.
 pub async fn log_in(
     security: &Security,
     Visitor { mut caller, certificate }: Visitor,

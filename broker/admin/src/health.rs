@@ -6,7 +6,8 @@ use super::core_report::ClusterReport;
 use super::observer::{Observer, Pulse};
 use super::stage::Phase;
 
-/// Whether a restart would not help. It would not shorten a recovery, and not repair a disk.
+/// The liveness check. It fails only if a restart would help: a restart does not shorten a recovery or repair
+/// a disk.
 pub async fn live(observer: &Observer) -> Result<(), String> {
     match observer.stage.phase() {
         Phase::Serving => silent_core(&observer.pulses().await, CORE_HANGS_AFTER),
@@ -41,8 +42,8 @@ pub async fn cluster(observer: &Observer) -> Result<(), String> {
     if faults.is_empty() { Ok(()) } else { Err(faults.join("; ")) }
 }
 
-/// Whether this node can stop without taking the majority of its cluster with it. One that does not answer is
-/// of no use to the others.
+/// Whether this node can stop without taking the majority of its cluster with it. A node that does not answer
+/// may stop, because it does not help the others.
 pub async fn majority(observer: &Observer) -> Result<(), String> {
     match observer.current_cluster().await.filter(|report| report.is_needed) {
         Some(report) => {

@@ -1,7 +1,7 @@
 //! The figures of the last day, for the charts of the console.
 //!
 //! Invariants:
-//! - It has at most [`MAX_HISTORY_BYTES`], whatever the numbers and the names of topics and groups.
+//! - The history has at most [`MAX_HISTORY_BYTES`], whatever the numbers and the names of topics and groups.
 //! - A time without a sample is a gap, and never a zero.
 //!
 //! Tested by `a_day_with_new_names_in_each_sample_stays_within_the_limit` and
@@ -18,15 +18,15 @@ use ringlog_reactor::cold::{ColdCollect, ColdSort};
 
 /// Rates of records in, bytes in and bytes out.
 pub type TopicRow = [f32; 3];
-/// The lag in records and in seconds, and the jobs that are out and delayed. Not a number: unknown.
+/// The lag in records and in seconds, and the jobs that are out and delayed. NaN means unknown.
 pub type GroupRow = [f32; 4];
 /// A [`TopicRow`], the busiest core, and the histograms of acknowledgements and of synced writes.
 type NodeRow = [f32; 4 + 2 * BUCKETS];
 
-/// The busiest topics or groups, by the hash of their name, in its order.
+/// The busiest topics or groups, by the hash of their name, sorted by that hash.
 type Rows<const N: usize> = Box<[(u64, [f32; N])]>;
 
-/// The figures of some time. Rates are its means, and lags its peaks.
+/// The figures of some time. Rates are means over that time, and lags are peaks.
 #[derive(Clone)]
 struct Point {
     /// In milliseconds on the clock of the recorder.

@@ -58,11 +58,11 @@ pub struct GroupLag {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TopicLag {
     pub records: i64,
-    /// The timestamp of the oldest of them, in Unix milliseconds.
+    /// The timestamp of the oldest of those records, in Unix milliseconds.
     pub oldest_ms: Option<i64>,
     /// The earliest time since which a partition has had members, records left, and the same offset.
     pub standing_since: Option<Instant>,
-    /// The number of those partitions, and the sum of the offsets that it reads next in them.
+    /// The number of those partitions, and the sum of the offsets that the group reads next in them.
     pub place: (u32, i64),
 }
 
@@ -102,7 +102,7 @@ struct Committed {
     members: usize,
     epoch: i32,
     offsets: Vec<(PartitionId, i64)>,
-    /// It has no offset, so `offsets` has the beginning of each partition that a member has.
+    /// The group has no offset, so `offsets` has the beginning of each partition that a member has.
     is_new: bool,
 }
 

@@ -3,12 +3,12 @@
 //! The admin port: health checks, metrics, and the figures of `ringlog top`, over HTTP.
 //!
 //! A thread of its own serves it from before the recovery until the process ends. `server` answers requests,
-//! after `guards` has let them in. `observer` collects what the answers need: `core_report` and `lag` run on
+//! after `guards` has checked them. `observer` collects what the answers need: `core_report` and `lag` run on
 //! the cores. `health`, `metrics` and `top` turn that into pages.
 //!
-//! The port also has the paths of `ringlog_broker_http`. `api` and `logins` let their requests in, and
+//! The port also has the paths of `ringlog_broker_http`. `api` and `logins` authenticate their requests, and
 //! `inner` connects their handlers with the cluster. For the console, `recorder` keeps a `history`,
-//! `sessions` has the logins of browsers, and `console` lends it the node.
+//! `sessions` has the logins of browsers, and `console` gives it access to the node.
 //!
 //! Invariants:
 //! - No core waits for this thread, and no core works for it for long without a pause (`pace`).

@@ -32,7 +32,7 @@ pub struct Logins {
 }
 
 impl Logins {
-    /// Who the visitor is. `None`: the node stops.
+    /// Authenticates a client. `None`: the node stops.
     pub async fn check(
         &self,
         cores: &Cores,

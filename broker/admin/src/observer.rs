@@ -19,7 +19,8 @@ use super::stage::Stage;
 
 /// For how long an answer is shared. `ringlog top` asks once a second.
 const SHARED_FOR: Duration = Duration::from_millis(500);
-/// Lags may need reads from the disk. The longer that takes, the longer they are shared.
+/// Lags may need reads from the disk. The longer these reads take, the longer the lags are shared, up to this
+/// time.
 const LAGS_SHARED_FOR: Duration = Duration::from_secs(10);
 /// Kubernetes waits one second for a probe.
 const PROBE_WITHIN: Duration = Duration::from_millis(500);
@@ -35,9 +36,9 @@ pub struct Snapshot {
     pub cores: Vec<Option<Arc<CoreReport>>>,
     pub cluster: Option<Arc<ClusterReport>>,
     pub lags: Arc<Lags>,
-    /// Of the disk with the data directory.
+    /// The space on the disk with the data directory.
     pub space: Option<Space>,
-    /// Only for the pages that show them.
+    /// The partitions, only for the pages that show them.
     pub partitions: Vec<Arc<Vec<PartitionReport>>>,
 }
 
@@ -75,11 +76,11 @@ struct OfCore {
     partitions: Rc<Refreshed<Arc<Vec<PartitionReport>>>>,
 }
 
-/// How a core is.
+/// The health of a core.
 pub struct Pulse {
-    /// For how long it has not answered.
+    /// For how long the core has not answered.
     pub silent_for: Duration,
-    /// Why it cannot serve clients.
+    /// Why the core cannot serve clients.
     pub trouble: Option<String>,
 }
 
@@ -128,7 +129,7 @@ impl Observer {
         Some((cores, reports))
     }
 
-    /// How each core is. Empty until the recovery has ended.
+    /// The health of each core. Empty until the recovery has ended.
     pub async fn pulses(&self) -> Vec<Pulse> {
         let Some((cores, reports)) = self.cores() else { return Vec::new() };
         for (number, core) in (0..).zip(reports) {

@@ -10,7 +10,7 @@ use ringlog_reactor::{Instant, now, sleep};
 /// A slice on a quiet core, and the pause after it.
 const SLICE: Duration = Duration::from_micros(15);
 const PAUSE: Duration = Duration::from_micros(60);
-/// The clock is read after so many steps.
+/// The clock is read after this many steps.
 const STEPS: u32 = 16;
 /// The longest slice.
 const LONGEST: Duration = Duration::from_micros(500);

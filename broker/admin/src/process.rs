@@ -2,17 +2,17 @@
 
 use std::fs;
 
-/// The bytes that it has read from disks.
+/// The bytes that the process has read from disks.
 pub fn read_bytes() -> Option<u64> {
     number_in("/proc/self/io", "read_bytes:")
 }
 
-/// The bytes of memory that it uses.
+/// The bytes of memory that the process uses.
 pub fn resident_bytes() -> Option<u64> {
     number_in("/proc/self/status", "VmRSS:").map(|kib| kib << 10)
 }
 
-/// Its open files and sockets.
+/// The process's open files and sockets.
 pub fn open_descriptors() -> Option<usize> {
     fs::read_dir("/proc/self/fd").ok().map(Iterator::count)
 }

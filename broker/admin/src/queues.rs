@@ -29,7 +29,7 @@ pub struct QueueSum {
     pub redelivered: u64,
     pub dead: u64,
     pub lost: u64,
-    /// The most of any partition, because a worker is in each.
+    /// The most workers of any partition, because a worker is in each.
     pub workers: u64,
 }
 

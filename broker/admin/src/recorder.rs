@@ -1,4 +1,4 @@
-//! Takes samples of the node for the console, and answers the questions of all nodes about them.
+//! Takes samples of the node for the console, and answers the requests of all nodes for them.
 
 use std::array::from_fn;
 use std::collections::{BTreeMap, VecDeque};
@@ -23,7 +23,7 @@ use super::stage::Asked;
 use super::top;
 use super::trend::Trend;
 
-/// The disk's growth is that of the last hour, once there are so many minutes.
+/// The disk's growth is measured over the last hour, once there are samples of this many minutes.
 const LEAST_DISK_MINUTES: usize = 10;
 
 /// The counters of one sample.
@@ -32,7 +32,7 @@ struct Counters {
     busy: Vec<Duration>,
     acks: Latencies,
     syncs: Latencies,
-    /// Each with the second of its last record.
+    /// The traffic of each topic, and the second of its last record.
     topics: BTreeMap<String, (Traffic, Option<f64>)>,
     connections: BTreeMap<(usize, SocketAddr), Transferred>,
 }
@@ -201,7 +201,7 @@ impl Recorder {
     }
 }
 
-/// What needs no earlier sample.
+/// The figures that need no earlier sample.
 fn outline(all: &Snapshot) -> Present {
     let secrets = all.stage.security().map(|security| security.secrets());
     let certificates = secrets.iter().flat_map(|secrets| secrets.expirations());

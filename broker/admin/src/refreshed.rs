@@ -1,6 +1,7 @@
 //! A value that costs the cores some work, and that all requests share for a while.
 //!
-//! Invariant: it is made once at a time. If that takes long, requests give up, and the work goes on.
+//! Invariant: only one task at a time makes the value. If that takes long, requests give up, and the work
+//! goes on.
 
 use std::cell::{Cell, RefCell};
 use std::ops::RangeInclusive;
@@ -12,7 +13,7 @@ use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-/// A value is used for so many times as long as it took to make it, within its limits.
+/// A value stays valid for the time that it took to make, multiplied by this, within `valid_for`.
 const USED_FOR: u32 = 10;
 
 /// A value that costs the cores some work, and that all requests share for a while.
@@ -67,7 +68,7 @@ impl<T: Clone + 'static> Refreshed<T> {
         self.last.borrow().as_ref().map(|(value, _)| value.clone())
     }
 
-    /// For how long the next value has been in the making.
+    /// For how long the work on the next value has run.
     pub fn awaited_for(&self) -> Duration {
         self.asked_at.get().map_or(Duration::ZERO, |at| at.elapsed())
     }

@@ -1,4 +1,4 @@
-//! Starts the schema registry and its port, and lends it the node's ACLs and audit records.
+//! Starts the schema registry and its port, and gives it access to the node's ACLs and audit records.
 
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};

@@ -1,5 +1,5 @@
 //! Accepts the connections of the admin port, and answers one request on each. Only a connection that has
-//! used the API is kept open, and has a place that probes do not need.
+//! used the API is kept open, and it does not count against the limit for probes.
 //!
 //! Invariant: clients that are slow, or read nothing, hold a bounded number of pages for a bounded time.
 //! Tested by `wrong_requests_and_idle_connections_do_not_keep_probes_out` and
@@ -87,7 +87,7 @@ pub struct Server {
     listener: Arc<ListenerConfig>,
     /// The value of [`LISTEN_HEADER`].
     listen: HeaderValue,
-    /// That of `--registry-listen` has only the registry.
+    /// The port that is served. The port of `--registry-listen` has only the registry.
     port: Port,
     has_console: bool,
 }
@@ -137,7 +137,7 @@ impl Server {
         })
     }
 
-    /// Serves at most so many connections at a time, forever.
+    /// Serves at most `most` connections at a time, forever.
     pub async fn accept(self: Rc<Self>, listener: TcpListener, most: usize) {
         if self.has_console {
             let (this, questions) = (Rc::clone(&self), self.observer.stage.questions());

@@ -67,7 +67,7 @@ impl Sessions {
             (cipher(&key)?, headers.get(header::AUTHORIZATION)?.as_bytes().to_vec());
         cipher.seal_in_place_append_tag(nonce, Aad::empty(), &mut sealed).ok()?;
         let mut all = self.0.borrow_mut();
-        // One user who logs in again and again ends only own sessions.
+        // A user who logs in again and again ends only their own sessions.
         let has_many =
             all.values().filter(|session| session.user == user).count() >= MAX_CONSOLE_SESSIONS_OF_USER;
         if has_many || all.len() >= MAX_HTTP_USERS {

@@ -11,24 +11,24 @@ use ringlog_reactor::oneshot;
 
 use super::process;
 
-/// A question for the figures of the console, as JSON, and where its answer goes.
+/// A request for the figures of the console, as JSON, and where its answer goes.
 pub(super) type Asked = (String, oneshot::Sender<Vec<u8>>);
 
-/// Further questions get no answer while so many wait.
+/// Further requests get no answer while this many wait.
 const WAITING_QUESTIONS: usize = 64;
 
 /// The steps in the life of a node, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// It opens its folder. A new node of a cluster looks for the others.
+    /// The node opens its data directory. A new node of a cluster looks for the others.
     Starting,
-    /// Its cores replay their journals.
+    /// The node's cores replay their journals.
     Recovering,
-    /// It waits until its cluster accepts it.
+    /// The node waits until its cluster accepts it.
     Joining,
-    /// It accepts clients.
+    /// The node accepts clients.
     Serving,
-    /// It hands its partitions over, and writes a checkpoint.
+    /// The node hands its partitions over, and writes a checkpoint.
     Stopping,
 }
 
@@ -114,7 +114,7 @@ impl Stage {
         self.state().cores.clone()
     }
 
-    /// The cores, once they take questions. During its recovery, a core takes only the steps of the start.
+    /// The cores, once they accept requests. During its recovery, a core takes only the steps of the start.
     pub(super) fn active_cores(&self) -> Option<Cores> {
         let state = self.state();
         state.recovery.and_then(|_| state.cores.clone())
@@ -143,14 +143,14 @@ impl Stage {
         self.state().registry.clone()
     }
 
-    /// The questions of [`Stage::figures`], from now on.
+    /// Receives the requests of [`Stage::figures`], from now on.
     pub(super) fn questions(&self) -> Receiver<Asked> {
         let (sender, receiver) = channel(WAITING_QUESTIONS);
         self.state().recorder = Some(sender);
         receiver
     }
 
-    /// Answers a question of a console. `None`: this node records no figures, or is too busy.
+    /// Answers a request of a console. `None`: this node records no figures, or is too busy.
     #[doc(hidden)]
     pub async fn figures(&self, question: String) -> Option<Vec<u8>> {
         let (sender, answer) = oneshot::channel();

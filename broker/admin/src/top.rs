@@ -22,7 +22,7 @@ pub enum View {
 }
 
 impl View {
-    /// Its name in the address of the page.
+    /// The view's name in the address of the page.
     pub fn name(self) -> String {
         format!("{self:?}").to_lowercase()
     }
@@ -35,7 +35,7 @@ pub struct Top {
     pub node: u32,
     /// When the figures were taken, in seconds on a clock of that node.
     pub at: f64,
-    /// What is wrong.
+    /// The problems of the node and of its cluster.
     pub alarms: Vec<String>,
     /// An object for each row.
     pub rows: Vec<Value>,

@@ -1,11 +1,12 @@
-//! What the samples of a group or a queue show together: how its lag changes, and what stands still.
+//! What the samples of a group or a queue show together: how its lag changes, and for how long it has made no
+//! progress.
 
 use ringlog_broker_http::figures::Reader;
 use ringlog_reactor::wall_clock_ms;
 
 use super::lag::TopicLag;
 
-/// The growth of a lag is that of about so many seconds.
+/// The growth of a lag is measured over about this many seconds.
 const TREND_OVER: f64 = 60.0;
 
 /// What is remembered about one reader of one topic. Times are seconds since the start of the recorder.

@@ -1,4 +1,4 @@
-//! What a handler gets.
+//! The request and the user that a handler gets.
 
 use std::sync::Arc;
 
@@ -27,12 +27,13 @@ pub struct Call {
     users: Arc<Users>,
     path: RawPathParams,
     headers: HeaderMap,
-    /// Its part of the memory for bodies.
+    /// The request's part of the memory for bodies.
     room: Option<SemaphorePermit<'static>>,
 }
 
 impl Call {
-    /// Takes a request apart. `parameters` are those that its route knows.
+    /// Splits a request into a call and its body. `parameters` are the query parameters that its route
+    /// accepts.
     pub async fn new(
         request: Request,
         parameters: &[&str],

@@ -1,4 +1,5 @@
-//! Where a reader goes on. The client keeps it, so any node can continue a read, also after a restart.
+//! The position at which a reader continues. The client keeps this cursor, so any node can continue a read,
+//! also after a restart.
 //!
 //! As text it is the id of the topic in hexadecimal, and then for each partition a dot and its next offset:
 //! `1f.17.4`. A reader of chosen partitions has their numbers too: `1f.0-17.3-4`. Clients store such texts,
@@ -15,7 +16,7 @@ use ringlog_reactor::cold::ColdCollect;
 pub struct Cursor {
     /// A topic that is created again has another id.
     pub topic_id: u64,
-    /// The reader also reads partitions that are added. Those without an offset begin at 0.
+    /// The reader also reads partitions that are added. Partitions without an offset begin at 0.
     pub has_all: bool,
     /// By partition.
     pub offsets: BTreeMap<u32, i64>,

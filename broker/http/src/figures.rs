@@ -1,5 +1,5 @@
-//! What a node measures for the console, and the questions for it. Nodes send each other both as JSON, so a
-//! new field must have a default.
+//! The figures that a node measures for the console, and the requests for them. Nodes send each other both as
+//! JSON, so a new field must have a default.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The buckets of [`Latencies`], with the one that has no bound.
 pub const BUCKETS: usize = 17;
 
-/// What one node is asked.
+/// A request for the figures of one node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Question {
@@ -108,17 +108,17 @@ pub fn quantile(buckets: &[f32], share: f64) -> Option<f64> {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Present {
-    /// The version of its software.
+    /// The version of the node's software.
     pub version: String,
-    /// For how many seconds it has run.
+    /// For how many seconds the node has run.
     pub uptime: f64,
-    /// Its figures in the last seconds.
+    /// The node's figures in the last seconds.
     pub now: Slot,
     /// The share of the time in which each core has worked.
     pub cores: Vec<f32>,
-    /// The disk of its data directory.
+    /// The disk of the node's data directory.
     pub disk: Option<Disk>,
-    /// What is wrong with its cores.
+    /// The problems of the node's cores.
     pub alarms: Vec<String>,
     /// The topics with a partition that is corrupt on this node.
     pub quarantined: BTreeSet<String>,
@@ -134,13 +134,13 @@ pub struct Present {
     pub moves: Option<(u64, Vec<Move>)>,
     /// The partitions whose replicas share a machine or a rack, although they need not.
     pub crowded: u64,
-    /// Its part of each mirror, by name.
+    /// The node's part of each mirror, by name.
     pub mirrors: BTreeMap<String, Mirror>,
     /// `None` without an object store.
     pub remote: Option<Remote>,
     /// By name.
     pub topics: BTreeMap<String, Topic>,
-    /// The consumer groups that it coordinates, and the queues in the partitions that it leads.
+    /// The consumer groups that the node coordinates, and the queues in the partitions that it leads.
     pub readers: Vec<Reader>,
 }
 
@@ -161,7 +161,7 @@ pub struct Move {
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Remote {
-    /// The things that do not work on this node.
+    /// The number of problems on this node.
     pub problems: usize,
     /// The seconds since the newest exact restore point, and between two points. `None`: there are no points.
     pub point_age: Option<(f64, f64)>,
@@ -175,7 +175,7 @@ pub struct Mirror {
     pub stopped: u64,
     /// For how long a partition has been incomplete.
     pub lag_seconds: f64,
-    /// The reasons why topics, ACLs or offsets of groups are not copied.
+    /// The number of reasons why topics, ACLs or offsets of groups are not copied.
     pub problems: usize,
 }
 
@@ -186,7 +186,7 @@ pub struct Mirror {
 pub struct Disk {
     pub free_bytes: u64,
     pub total_bytes: u64,
-    /// The seconds until it is full, if it goes on as in the last hour.
+    /// The seconds until the disk is full, if it fills as fast as in the last hour.
     pub full_in: Option<f64>,
 }
 
@@ -198,9 +198,9 @@ pub struct Topic {
     pub records_in: f32,
     pub bytes_in: f32,
     pub bytes_out: f32,
-    /// With the replicas.
+    /// Includes the replicas.
     pub stored_bytes: u64,
-    /// The seconds since its last record. `None`: it had none since the start of the node.
+    /// The seconds since the topic's last record. `None`: it had none since the start of the node.
     pub idle: Option<f32>,
 }
 
@@ -212,7 +212,7 @@ pub struct Reader {
     pub name: String,
     pub topic: String,
     pub is_queue: bool,
-    /// Members or workers.
+    /// The number of members or workers.
     pub members: u64,
     /// The records that are left, and the age of the oldest one in seconds. `None`: not known.
     pub lag: Option<(i64, f64)>,
@@ -231,7 +231,7 @@ pub struct Reader {
     pub delayed: u64,
     /// The jobs whose dead letters are not stored yet.
     pub archiving: u64,
-    /// For how many seconds their number has not fallen.
+    /// For how many seconds `archiving` has not fallen.
     pub archiving_for: f64,
     /// The jobs that retention has removed.
     pub lost: u64,

@@ -1,4 +1,4 @@
-//! Which records a reader wants.
+//! The conditions with which a reader selects records.
 
 use std::str::FromStr;
 

@@ -33,7 +33,7 @@ const USUAL_LOCK: Duration = Duration::from_secs(30);
 const MOST_AT_ONCE: usize = 500;
 /// A worker cannot see that a queue is empty, only that no job arrives.
 const LEAST_WAIT: Duration = Duration::from_millis(250);
-/// After the first job, a request waits so long for each further one.
+/// After the first job, a request waits this long for each further one.
 const NEXT_WITHIN: Duration = Duration::from_millis(5);
 const LEADERS_WITHIN: Duration = Duration::from_secs(5);
 

@@ -1,4 +1,4 @@
-//! Reads that end: a page of records, and the value of one.
+//! Reads with a single reply: a page of records, or the value of one record.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::reading::{PREFETCH_BYTES, Reading, Step};
 
 const USUAL_RECORDS: usize = 100;
 const REMOVED: &str = "compaction has removed it, or it is the end of a transaction";
-/// A read that has records waits so long for a partition that sends nothing, which may have no leader.
+/// A read that has records waits this long for a partition that sends nothing, which may have no leader.
 const SILENCE: Duration = Duration::from_millis(500);
 
 pub async fn records(call: Call) -> Answer {

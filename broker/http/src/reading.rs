@@ -24,9 +24,10 @@ use crate::users::User;
 
 /// A read often takes a few records and ends, so less is received in advance than a consumer would.
 pub const PREFETCH_BYTES: usize = 256 << 10;
-/// No event says that a reader has reached an open transaction, so it looks at its positions so often.
+/// No event says that a reader has reached an open transaction, so the reader checks its positions at this
+/// interval.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// The other partitions wait so long for a preferred one, which may have no leader.
+/// The other partitions wait this long for a preferred one, which may have no leader.
 const PREFERRED_FOR: Duration = Duration::from_millis(200);
 
 /// The header with the reason why a key or a value is not decoded.
@@ -34,9 +35,9 @@ const UNDECODED: &str = "ringlog-undecoded";
 
 /// What a reader gets next.
 pub enum Step {
-    /// A record that it wants.
+    /// A record that passes the filters.
     Record(ConsumedRecord),
-    /// The cursor has moved over so many bytes of other records, or to the end of a partition.
+    /// The cursor has moved over this many bytes of other records, or to the end of a partition.
     Passed(usize),
 }
 
@@ -254,7 +255,7 @@ async fn stable_ends(
     Ok(partitions.iter().filter_map(|one| Some((*one, consumer.position(*one)?))).collect_cold())
 }
 
-/// About the memory of a record.
+/// An estimate of the memory that a record takes.
 pub fn bytes_of(record: &ConsumedRecord) -> usize {
     let of = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
     let headers =

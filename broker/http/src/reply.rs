@@ -32,7 +32,7 @@ pub fn guard(response: &mut Response) {
 }
 
 impl Problem {
-    /// The whole reply. It has this problem as an extension.
+    /// Makes the whole reply, which has this problem as an extension.
     pub fn into_reply(self) -> Response {
         let mut response = reply(self.status, &self.to_json());
         response.extensions_mut().insert(self);

@@ -22,7 +22,7 @@ use crate::describe::problem::Problem;
 use crate::produce::deliver;
 use crate::reply::reply;
 
-/// The beginning of its path, which is not below that of the API.
+/// The beginning of the REST Proxy's path, which is not below `/api/v1`.
 pub const PREFIX: &str = "/v3/clusters/";
 
 #[derive(Deserialize)]
@@ -63,7 +63,7 @@ enum Format {
 struct Parsed {
     record: Record,
     time: Timestamp,
-    /// Those of the key and the value.
+    /// The formats of the key and the value.
     formats: [Option<Format>; 2],
 }
 

@@ -91,8 +91,8 @@ async fn check_starts(call: &Call, cursor: &Cursor) -> Result<(), Problem> {
     }
 }
 
-/// Any status but 200 ends an `EventSource` forever. So for such a client, a problem that passes becomes a
-/// stream that ends at once.
+/// Any status but 200 ends an `EventSource` forever. So for such a client, a temporary error becomes a stream
+/// that ends at once.
 pub fn keep_event_source(response: Response) -> Response {
     match response
         .extensions()

@@ -20,7 +20,7 @@ use crate::describe::problem::Problem;
 /// The id of inner clients, in quotas and audit records.
 const CLIENT_ID: &str = "ringlog-http";
 
-/// Who sends a request.
+/// The authenticated sender of a request.
 #[derive(Clone)]
 pub struct User {
     /// The result of the authentication.

@@ -22,7 +22,7 @@ use ringlog_storage::{AppendError, PartitionId, TopicAck};
 use crate::errors::{Refusal, refusal};
 use crate::produced::{Appended, RefusedBatch};
 
-/// What Kafka checks, and its clients rely on.
+/// The checks that Kafka makes and that its clients rely on.
 const CHECKS: Checks =
     Checks { largest_timestamp: true, future_timestamps: true, passing_gaps: true, was_scheduled: false };
 
@@ -32,11 +32,11 @@ pub struct NewBatch {
     pub partition: Allowed<to::Produce, PartitionId>,
     pub ack: Ack,
     pub batch: Bytes,
-    /// The transaction that it may begin in the partition.
+    /// The transaction that the batch may begin in the partition.
     pub transaction: Option<TransactionOf>,
 }
 
-/// "All replicas" means what the topic promises its readers.
+/// The ack level of a batch. `acks=all` means the ack level of the topic.
 fn ack_for(partition: &LedPartition, asked: Ack) -> Ack {
     if asked == Ack::Disk && partition.config().ack == TopicAck::Memory { Ack::Memory } else { asked }
 }
@@ -44,7 +44,7 @@ fn ack_for(partition: &LedPartition, asked: Ack) -> Ack {
 /// A batch that was appended without any wait.
 pub enum AtOnce {
     Stored(Stored),
-    /// The sink gets its outcome.
+    /// The sink gets the outcome of the batch.
     WhenCommitted,
 }
 

@@ -13,7 +13,7 @@ use ringlog_reactor::cold::ColdCollect;
 /// A broker that Kafka's clients can reach.
 #[derive(Clone, Debug)]
 pub struct Broker {
-    /// Its number.
+    /// The broker's number.
     pub id: BrokerId,
     pub host: StrBytes,
     pub port: i32,
@@ -35,7 +35,7 @@ impl Broker {
 /// The brokers that Kafka's clients see: one for each node.
 pub struct Brokers {
     nodes: BTreeMap<u32, Broker>,
-    /// Those that do not run. Tools ask all brokers that are named, and fail if one does not answer.
+    /// The nodes that do not run. Tools ask all brokers that are named, and fail if one does not answer.
     down: BTreeSet<u32>,
 }
 

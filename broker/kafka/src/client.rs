@@ -59,9 +59,10 @@ pub struct Core {
     /// Memory for the commits whose replies wait.
     pub commits: RefCell<BytesMut>,
 
-    /// The data folder of the node.
+    /// The data directory of the node.
     pub data_dir: PathBuf,
-    /// A topic is created with so many partitions when a client first names it. Zero: it is not.
+    /// The number of partitions of a topic that is created when a client first names it. Zero: topics are not
+    /// created in this way.
     pub new_topics: u32,
 }
 
@@ -83,7 +84,7 @@ impl Core {
         })
     }
 
-    /// The number of partitions of a topic that does not say it.
+    /// The number of partitions of a new topic whose request names none.
     pub fn default_partitions(&self) -> u32 {
         self.new_topics.max(1)
     }
@@ -91,30 +92,30 @@ impl Core {
 
 /// A client.
 pub struct Client {
-    /// The core that has its socket.
+    /// The core that has the client's socket.
     pub core: Rc<Core>,
-    /// Its connection.
+    /// The client's connection.
     pub id: ConnectionId,
-    /// Its socket.
+    /// The client's socket.
     pub stream: Stream,
-    /// Who it is.
+    /// The client's identity.
     pub caller: RefCell<Arc<Caller>>,
-    /// Its quotas, as they were at its last request.
+    /// The client's quotas, as they were at its last request.
     pub throttle: RefCell<Rc<Throttle>>,
-    /// Its replies.
+    /// The client's replies.
     pub outbox: Rc<Outbox>,
-    /// Those that are not ready, or wait for earlier ones.
+    /// The replies that are not ready, or wait for earlier ones.
     pub replies: Rc<ReplyQueue>,
-    /// The partitions that it reads.
+    /// The partitions that the client reads.
     pub session: RefCell<FetchSession>,
-    /// Its share session. A request takes it out while it runs.
+    /// The client's share session. A request takes it out while it runs.
     pub share: Cell<Option<Box<ShareSession>>>,
-    /// Whether it has looked for newer leaders.
+    /// Whether the client has looked for newer leaders.
     pub last_resort: Rc<LastResort>,
 }
 
 impl Client {
-    /// Its quotas. They depend on its name and its login.
+    /// The client's quotas. They depend on its name and its login.
     pub fn throttle(&self) -> Rc<Throttle> {
         let (caller, mut throttle) = (self.caller.borrow(), self.throttle.borrow_mut());
         if !Arc::ptr_eq(&caller, &throttle.caller) {
@@ -131,7 +132,7 @@ impl Client {
         }
     }
 
-    /// Waits until the batches that it has passed to other cores are in their logs, or refused.
+    /// Waits until the batches that the client has passed to other cores are in their logs, or refused.
     pub async fn settle(&self) {
         self.core.parcels.settle(self.id.number, &self.replies).await;
     }
@@ -145,7 +146,7 @@ impl Client {
 
 /// What a handler gets besides the body of its request.
 pub struct Call {
-    /// The core on which it runs.
+    /// The core on which the handler runs.
     pub core: Rc<Core>,
     /// The client.
     pub caller: Arc<Caller>,
@@ -182,7 +183,7 @@ impl Call {
         for_clients(self.kind, self.version, error).code()
     }
 
-    /// Changes users, rules and quotas for the client, on the controller's core.
+    /// Changes users, ACLs and quotas for the client, on the controller's core.
     pub async fn change_access(&self, changes: impl Iterator<Item = Change>) -> Result<(), Refusal> {
         let changed = access_changes::change(self.shard(), &self.caller, changes.collect()).await;
         changed.map_err(|error| refusal(&error))

@@ -142,7 +142,7 @@ impl Connection {
             };
             let Some(next) = receiver.next(in_place).await? else { break };
             let arrived = turn_began();
-            // In a box, because an idle connection would otherwise keep the memory for all of it.
+            // The future is boxed, because an idle connection would otherwise keep its memory.
             let (request, is_last) = Box::pin(self.begin(next, appended, &mut receiver, &mut login)).await?;
             client.replies.add(request, arrived).await;
             if is_last {

@@ -38,11 +38,11 @@ use super::handlers::fetch;
 use super::handlers::produce::{ack_of, is_too_new, needs_id};
 use super::reply_queue::{InPlace, Waiting};
 
-/// What has come of a request.
+/// The result of serving a request in place.
 pub enum Taken {
-    /// It has its reply, or a place in the queue.
+    /// The request has its reply, or a place in the reply queue.
     Whole,
-    /// It goes the general way. So many of its batches have the last slots of the queue.
+    /// The request needs the general handler. This many of its batches have the last slots of the queue.
     First(usize),
 }
 

@@ -1,6 +1,5 @@
 //! Produce requests that are larger than other requests may be. A client can put batches for many partitions
-//! into one request, up to 100 MiB in all. They are appended as they arrive, so there is one of them in
-//! memory.
+//! into one request, up to 100 MiB in all. They are appended as they arrive, so only one batch is in memory.
 
 use bytes::{Buf, Bytes};
 use ringlog_broker_base::limits::{MAX_PARTITIONS, REASSEMBLY_FREE_BYTES};
@@ -40,7 +39,7 @@ pub async fn begin(client: &Client, receiver: &mut Receiver<'_>, length: usize) 
     let transaction = Some(from.text().await?).filter(|id| !id.is_empty()).map(TransactionalId);
     let acks = from.number(2).await? as i16;
     let _within = from.number(4).await?;
-    // It waits only here, so that its client cannot time out between two of its batches.
+    // The request waits only here, so that its client cannot time out between two of its batches.
     let admitted = hold_produce(client, acks, length).await?;
     let mut begun = Begun::default();
     for _ in 0..from.length(4).await? {
@@ -99,7 +98,7 @@ impl Fields<'_, '_> {
         received.ok_or_else(|| std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into())
     }
 
-    /// A signed number of so many bytes.
+    /// A signed number of this many bytes.
     async fn number(&mut self, bytes: usize) -> Result<i64, Ending> {
         Ok(self.take(bytes).await?.bytes.get_int(bytes))
     }
@@ -117,7 +116,8 @@ impl Fields<'_, '_> {
         Ok(varint(&mut &bytes[..]).expect("the last byte ends the number"))
     }
 
-    /// The length of a text, an array or a batch. It has so many bytes, unless it is compact. Null has none.
+    /// The length of a text, an array or a batch. The field has `bytes` bytes, unless it is compact. Null has
+    /// none.
     async fn length(&mut self, bytes: usize) -> Result<usize, Ending> {
         match self.is_flexible {
             true => Ok(self.varint().await?.saturating_sub(1)),

@@ -34,7 +34,7 @@ use super::errors::refusal;
 use super::produced::RefusedBatch;
 use super::reply_queue::{Outcome, ReplyQueue};
 
-/// A core keeps so many empty parcels, each with memory for at most two batches of the largest size.
+/// A core keeps this many empty parcels, each with memory for at most two batches of the largest size.
 const SPARE_PARCELS: usize = 16;
 
 /// What one core has for another one.
@@ -45,13 +45,13 @@ struct Parcel {
     bytes: Vec<u8>,
     /// Connections that wait until their batches are in the log. Dropping the sender ends the wait.
     settling: Vec<(u64, mailbox::Sender<()>)>,
-    /// What has come of batches of the receiver, by their keys.
+    /// The outcomes of the receiving core's batches, by their keys.
     outcomes: Vec<(usize, Outcome)>,
 }
 
 /// A batch in a parcel.
 struct Passed {
-    /// The number of its connection, and its key in [`Parcels::passed`], both on the sending core.
+    /// The number of the batch's connection, and its key in [`Parcels::passed`], both on the sending core.
     connection: u64,
     key: usize,
     partition: Allowed<to::Produce, PartitionId>,
@@ -73,7 +73,7 @@ struct Lane {
     spare: Rc<RefCell<Vec<Parcel>>>,
     /// The next parcel.
     open: RefCell<Option<Parcel>>,
-    /// A task sends it. So a core that hangs holds up only its own parcels.
+    /// A task sends the next parcel. So a core that hangs delays only the parcels for that core.
     is_sending: Cell<bool>,
     /// By the number of the connection. Each queue has a task.
     queues: RefCell<BTreeMap<u64, VecDeque<Queued>>>,

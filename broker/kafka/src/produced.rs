@@ -49,10 +49,10 @@ impl From<Code> for RefusedBatch {
     }
 }
 
-/// What comes of a batch. If it is in the log, its acknowledgement comes later.
+/// The result of appending a batch. If it is in the log, its acknowledgement comes later.
 pub type Appended = Result<StoredLater, RefusedBatch>;
 
-/// The number of a partition, and what comes of its batch.
+/// The number of a partition, and the result of its batch.
 type BegunBatch = (i32, Appended);
 
 /// Batches that are in the log, and wait for their acknowledgements, or were refused.

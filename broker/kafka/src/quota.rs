@@ -24,7 +24,7 @@ const PROBE_WAIT: (Duration, Duration) = (Duration::from_millis(1), Duration::fr
 /// The first byte of a reply below 16 MiB: the highest one of its length.
 const FIRST_BYTE: &[u8] = &[0];
 
-/// The quota of a request that is no produce and no fetch. That of the requests holds for all.
+/// The quota of a request that is no produce and no fetch. The quota of requests applies to all kinds.
 pub fn rate_of(kind: ApiKey) -> Rate {
     match kind {
         ApiKey::CreateTopics | ApiKey::CreatePartitions | ApiKey::DeleteTopics => Rate::Mutations,

@@ -60,7 +60,7 @@ pub enum Next {
 /// A request, or a part of one.
 pub struct Received {
     pub bytes: Bytes,
-    /// Its part of the budget, if it is large. It must live as long as the bytes.
+    /// The request's part of the memory budget, if it is large. It must live as long as the bytes.
     pub memory: Option<ReassemblyPermit>,
 }
 
@@ -85,8 +85,8 @@ impl<'a> Receiver<'a> {
         Receiver { stream, budget, holder, input: BytesMut::new(), began: now() }
     }
 
-    /// The next request that `in_place` does not take. That gets each whole request once, without its length,
-    /// and usually while it is still in the receive buffer. `None` if the client has closed its side.
+    /// The next request that `in_place` does not take. `in_place` gets each whole request once, without its
+    /// length, and usually while it is still in the receive buffer. `None` if the client has closed its side.
     ///
     /// # Errors
     /// If the client must be disconnected, or the socket fails.
@@ -215,7 +215,7 @@ fn length_in(bytes: &[u8]) -> Option<i32> {
     bytes.first_chunk().map(|length| i32::from_be_bytes(*length))
 }
 
-/// That request without its length, if all of it is there.
+/// The request at the start of `bytes` without its length, if all of it is there.
 fn whole(bytes: &[u8]) -> Option<&[u8]> {
     let length = usize::try_from(length_in(bytes)?).ok()?;
     bytes[LENGTH_BYTES..].get(..length)

@@ -14,7 +14,7 @@ pub const LISTENER: Listener = Listener::named(KAFKA.name);
 pub enum Reply {
     /// A whole reply.
     Frame(Bytes),
-    /// The handler has put it into the outbox.
+    /// The handler has put the reply into the outbox.
     Sent,
     /// The client wants no reply.
     None,
@@ -28,7 +28,7 @@ impl From<Bytes> for Reply {
     }
 }
 
-/// What gives the reply to a request.
+/// A future that gives the reply to a request.
 pub type Answer = Pin<Box<dyn Future<Output = Reply>>>;
 
 /// This protocol, in the counts of requests.

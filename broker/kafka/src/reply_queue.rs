@@ -2,7 +2,8 @@
 //!
 //! Most requests have a future for their reply, which the connection's task awaits. A produce that was taken
 //! in place has a slot for each batch instead. When they are all acknowledged and it is the oldest request,
-//! its reply goes directly into the outbox. So does that to a commit in place, when its offsets are durable.
+//! its reply goes directly into the outbox. So does the reply to a commit in place, when its offsets are
+//! durable.
 //!
 //! Invariants:
 //! - The slots are in the order of their requests. A ticket is the number of a slot since the first one.
@@ -31,7 +32,7 @@ use super::errors::{for_clients, number};
 use super::produced::{Begun, RefusedBatch};
 use super::reply::{Answer, Reply};
 
-/// An empty queue keeps memory for so many requests.
+/// An empty queue keeps memory for this many requests.
 const KEPT: usize = 64;
 
 /// A request that waits for its reply.
@@ -50,21 +51,21 @@ pub enum Waiting {
 /// A produce whose first batches have slots.
 pub struct InPlace {
     pub header: Header,
-    /// The number of its slots.
+    /// The number of the request's slots.
     pub batches: usize,
     pub wants_reply: bool,
-    /// Its other batches.
+    /// The request's other batches.
     pub rest: Option<Box<Begun>>,
 }
 
-/// What has come of a batch.
+/// The result of appending a batch.
 pub type Outcome = Result<Stored, Box<RefusedBatch>>;
 
 /// A batch that was appended in place, or passed to another core.
 struct Slot {
     topic: Rc<str>,
     partition: i32,
-    /// That core and the bytes of the batch, as long as it may not be in the log.
+    /// The owning core and the bytes of a passed batch, as long as the batch may not be in the log.
     passed: Option<(u32, usize)>,
     outcome: Option<Outcome>,
 }
@@ -85,9 +86,9 @@ pub struct ReplyQueue {
     /// The task awaits the answer to an earlier request than those in the queue.
     is_working: Cell<bool>,
     is_last: Cell<bool>,
-    /// For the task.
+    /// Wakes the connection's task.
     has_work: Notify,
-    /// For the receiver.
+    /// Wakes the receiver when the queue has become shorter.
     shortened: Notify,
 }
 
@@ -180,12 +181,12 @@ impl ReplyQueue {
         self.slots.borrow_mut().iter_mut().filter_map(|slot| Some(slot.passed.take()?.0)).collect()
     }
 
-    /// Its batch was not appended.
+    /// Removes the slot of a batch that was not appended.
     pub fn remove_last_slot(&self) {
         self.slots.borrow_mut().pop_back();
     }
 
-    /// Notes what has come of a batch.
+    /// Stores the outcome of a batch in its slot.
     pub fn fill(&self, ticket: u64, outcome: Outcome) {
         let slot = &mut self.slots.borrow_mut()[(ticket - self.first_ticket.get()) as usize];
         assert!(slot.outcome.replace(outcome).is_none(), "a batch has one outcome");
@@ -324,7 +325,7 @@ fn is_ready(request: &Waiting, slots: &VecDeque<Slot>) -> bool {
     match request {
         Waiting::Later(..) => true,
         Waiting::Commit { outcome, .. } => outcome.is_some(),
-        // Those of one commit are filled from the first to the last.
+        // The slots of one commit are filled from the first to the last.
         Waiting::InPlace(produce) => slots.range(..produce.batches).rev().all(|slot| slot.outcome.is_some()),
     }
 }

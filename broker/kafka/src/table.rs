@@ -27,7 +27,7 @@ use super::reply::{Answer, Reply};
 use super::reply_queue::Waiting;
 use super::unserved::Served;
 
-/// What gives a whole reply.
+/// A future that gives a whole reply.
 type Whole = Pin<Box<dyn Future<Output = Result<Bytes, RequestError>>>>;
 
 /// Where a request runs, and its handler.
@@ -48,15 +48,15 @@ enum Runs {
 /// A core that answers whole requests.
 #[derive(Clone, Copy)]
 enum Place {
-    /// That with the client's socket. It may ask others.
+    /// The core with the client's socket. It may ask other cores.
     Socket,
-    /// That of the controller.
+    /// The controller's core.
     Controller,
-    /// That of the coordinator of a group, which is the first field.
+    /// The core of the coordinator of a group, which is the first field.
     Group,
-    /// That of the coordinator of a group, which is the second field.
+    /// The core of the coordinator of a group, which is the second field.
     SecondGroup,
-    /// That of the coordinator of a transactional id, which is the first field.
+    /// The core of the coordinator of a transactional id, which is the first field.
     Transaction,
 }
 
@@ -148,7 +148,8 @@ pub fn served() -> Vec<Served> {
     TABLE.iter().map(|(kind, first, last, _)| (*kind, *first, *last)).collect()
 }
 
-/// Those of them that a node answers. A cluster below level 3 has no queues, and so no share groups.
+/// The kinds of requests that this node answers. A cluster below feature level 3 has no queues, and so no
+/// share groups.
 pub fn served_by_node(has_queues: bool) -> Vec<Served> {
     served().into_iter().filter(|(kind, ..)| has_queues || !needs_queues(*kind)).collect()
 }

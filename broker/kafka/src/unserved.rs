@@ -1,4 +1,4 @@
-//! Why a client of Kafka's protocol cannot be served, in words for the log.
+//! Why a client of Kafka's protocol cannot be served, as a message for the log.
 
 use ringlog_broker_base::net::proxy;
 use ringlog_broker_base::security::caller::Caller;

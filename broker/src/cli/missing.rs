@@ -53,7 +53,7 @@ pub fn newer_records(admin: &Admin) -> Result<(), Failure> {
     )))
 }
 
-/// What a node says that another one does not hear.
+/// The state that a node reports when another node does not hear it.
 enum State {
     HearsMajority,
     LeadsNothing,

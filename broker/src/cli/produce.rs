@@ -611,7 +611,7 @@ enum Refusal {
 enum Fate {
     /// Refused, and so not in the log.
     Refused,
-    /// It may be in the log or not.
+    /// The record may be in the log or not.
     Unknown,
     /// Not sent, and so not in the log.
     NotSent,

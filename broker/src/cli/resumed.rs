@@ -25,9 +25,9 @@ pub struct Written {
 
 /// What becomes of a record.
 pub enum Passed {
-    /// It is in the log. The numbers are its partition, and how many records follow it there.
+    /// The record is in the log. The numbers are its partition, and how many records follow it there.
     Written(u32, u32),
-    /// It is not in the log, and goes to its partition.
+    /// The record is not in the log, and goes to its partition.
     New(Record),
 }
 

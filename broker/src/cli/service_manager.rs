@@ -10,7 +10,7 @@ use ringlog_broker::admin::{Phase, Stage};
 
 const SOCKET: &str = "NOTIFY_SOCKET";
 const EVERY: Duration = Duration::from_secs(1);
-/// What each report asks for.
+/// The additional time that each report asks for.
 const MORE_TIME: Duration = Duration::from_secs(30);
 /// A stop asks for no more than this, so that systemd ends one that hangs. The next start recovers its
 /// journals.

@@ -10,7 +10,7 @@ pub type PartitionsByName = Vec<(String, Vec<i32>)>;
 
 /// The first version has all that a broker writes, and each client reads it.
 const FIRST_VERSION: i16 = 0;
-/// The length of what an assignor adds, if it adds nothing.
+/// The length of an assignor's own data, if it has none.
 const NO_MORE: i32 = -1;
 
 /// The partitions by topic. `None` if the bytes are something else; members may write what they like.
@@ -25,12 +25,12 @@ pub fn read_with_more(mut bytes: &[u8]) -> Option<(PartitionsByName, bool)> {
     Some((read_partitions(from)?, from.try_get_i32().is_ok_and(|length| length > 0)))
 }
 
-/// The topics that such a member wants. `None` if the bytes are something else.
+/// The topics that a member subscribes to. `None` if the bytes are something else.
 pub fn read_subscription(bytes: &[u8]) -> Option<Vec<String>> {
     read_subscription_and_owned(bytes).map(|(topics, _)| topics)
 }
 
-/// The topics that such a member wants, and the partitions that it keeps while it joins.
+/// The topics that a member subscribes to, and the partitions that it keeps while it joins.
 pub fn read_subscription_and_owned(mut bytes: &[u8]) -> Option<(Vec<String>, PartitionsByName)> {
     let from = &mut bytes;
     let version = from.try_get_i16().ok()?;

@@ -1,4 +1,5 @@
-//! Reads the fields of a request where they are. Each function returns `None` if the field is not valid.
+//! Reads the fields of a request without copying them. Each function returns `None` if the field is not
+//! valid.
 
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
@@ -14,16 +15,16 @@ use crate::shape::{MAX_ELEMENTS, MAX_STRING_BYTES};
 pub struct Header {
     /// The version of the request.
     pub version: i16,
-    /// The client's number for it.
+    /// The correlation id: the client's number for the request.
     pub correlation: i32,
 }
 
 /// A topic as a client names it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Topic<'a> {
-    /// Its name; empty in versions with ids.
+    /// The topic's name; empty in versions with ids.
     pub name: &'a str,
-    /// Its id; zero in versions with names.
+    /// The topic's id; zero in versions with names.
     pub id: Uuid,
 }
 
@@ -150,7 +151,7 @@ impl<'a> Cursor<'a> {
 
 /// What a request says about one partition.
 pub trait Item<'a>: Sized {
-    /// Reads it.
+    /// Reads one item.
     fn read(topic: Topic<'a>, from: &mut Cursor<'a>) -> Option<Self>;
 }
 
@@ -160,7 +161,7 @@ pub struct Items<'a, T> {
     from: Cursor<'a>,
     topics: usize,
     topic: Topic<'a>,
-    /// Those of `topic` that are left.
+    /// The number of partitions of `topic` that are not read yet.
     partitions: usize,
     item: PhantomData<T>,
 }

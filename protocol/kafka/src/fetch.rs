@@ -1,4 +1,5 @@
-//! Reads a fetch where it is, and writes its reply around the batches, so that none of them is copied.
+//! Reads a fetch in the receive buffer, and writes its reply around the batches, so that none of them is
+//! copied.
 //!
 //! Invariant: a fetch has the same fields as the library finds in it. Tested by `fuzz_fetches_in_place`.
 
@@ -31,15 +32,15 @@ pub struct Fetch<'a> {
     pub min_bytes: i32,
     /// The most bytes, unless the first batch is larger.
     pub max_bytes: i32,
-    /// It wants only committed records.
+    /// The client wants only committed records.
     pub is_committed: bool,
-    /// The number of its fetch session, or 0.
+    /// The number of the client's fetch session, or 0.
     pub session: i32,
     /// The number of the request in that session. 0 begins one; negative: there is none.
     pub epoch: i32,
-    /// What it reads. In a session, only what has changed.
+    /// The partitions that the client reads. In a session, only those that have changed.
     pub partitions: Items<'a, Asked<'a>>,
-    /// What it removes from its session.
+    /// The partitions that the client removes from its session.
     pub forgotten: Items<'a, Forgotten<'a>>,
     /// The rack of the client; empty if it names none.
     pub rack: &'a str,
@@ -48,9 +49,9 @@ pub struct Fetch<'a> {
 /// A partition that a client reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Asked<'a> {
-    /// Its topic.
+    /// The partition's topic.
     pub topic: Topic<'a>,
-    /// Its number.
+    /// The partition's number.
     pub partition: i32,
     /// The epoch of the leader that the client knows. Negative if it knows none.
     pub leader_epoch: i32,
@@ -139,9 +140,9 @@ pub struct Summary {
 /// What a reply says about one partition.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Fetched<'a> {
-    /// Its topic.
+    /// The partition's topic.
     pub topic: Topic<'a>,
-    /// Its number.
+    /// The partition's number.
     pub partition: i32,
     /// Kafka's number of an error; 0 if there is none.
     pub error: i16,
@@ -156,7 +157,7 @@ pub struct Fetched<'a> {
     pub aborted: Option<&'a [(i64, i64)]>,
     /// The broker at which the client is to read instead (KIP-392).
     pub nearer: Option<i32>,
-    /// The size of its batches.
+    /// The size of the partition's batches.
     pub bytes: usize,
 }
 

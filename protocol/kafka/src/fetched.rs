@@ -10,18 +10,18 @@ use crate::fetch::{Fetched, Summary, put_reply};
 /// The batches of one topic.
 #[derive(Clone, Debug)]
 pub struct FetchedTopic {
-    /// Its name.
+    /// The topic's name.
     pub name: StrBytes,
-    /// Its id.
+    /// The topic's id.
     pub id: Uuid,
-    /// Its partitions, in the order of the request.
+    /// The topic's partitions, in the order of the request.
     pub partitions: Vec<FetchedPartition>,
 }
 
 /// The batches of one partition.
 #[derive(Clone, Debug, Default)]
 pub struct FetchedPartition {
-    /// Its number.
+    /// The partition's number.
     pub index: i32,
     /// Kafka's number of an error; 0 if there is none.
     pub error: i16,

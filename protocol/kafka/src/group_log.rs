@@ -15,9 +15,9 @@ pub struct Committed<Text = String> {
     pub offset: i64,
     /// The leader epoch of the last record before it; -1 if it is not known.
     pub leader_epoch: i32,
-    /// What the client keeps with it.
+    /// The text that the client stores with the offset.
     pub metadata: Text,
-    /// When it was committed, in Unix milliseconds.
+    /// When the offset was committed, in Unix milliseconds.
     pub committed_ms: i64,
 }
 
@@ -43,7 +43,7 @@ pub struct OffsetEntry<'a> {
 }
 
 impl<'a> OffsetEntry<'a> {
-    /// Replaces the contents of both with those of the record.
+    /// Replaces the contents of `key` and `value` with those of the record.
     pub fn encode(&self, key: &mut Vec<u8>, value: &mut Vec<u8>) {
         key.clear();
         value.clear();
@@ -64,13 +64,13 @@ impl<'a> OffsetEntry<'a> {
 pub struct Generation {
     /// The kind of the members, for example `consumer`.
     pub protocol_type: String,
-    /// Its number.
+    /// The generation's number.
     pub number: i32,
     /// How partitions are assigned.
     pub protocol: Option<String>,
-    /// The member that assigns them.
+    /// The member that assigns the partitions.
     pub leader: Option<String>,
-    /// When it began, in Unix milliseconds.
+    /// When the generation began, in Unix milliseconds.
     pub changed_ms: i64,
     /// The members.
     pub members: Vec<StoredMember>,
@@ -79,21 +79,21 @@ pub struct Generation {
 /// A member of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredMember {
-    /// Its id.
+    /// The member's id.
     pub id: String,
-    /// The name that it keeps over restarts, if it has one.
+    /// The name that the member keeps over restarts, if it has one.
     pub instance: Option<String>,
     /// The client's name for itself.
     pub client: String,
-    /// Its address.
+    /// The member's address.
     pub host: String,
-    /// How long it may take to join again, in milliseconds.
+    /// How long the member may take to join again, in milliseconds.
     pub rebalance_ms: i32,
-    /// How long it may be silent, in milliseconds.
+    /// How long the member may be silent, in milliseconds.
     pub session_ms: i32,
-    /// What it wants, in the format of its protocol.
+    /// The member's subscription, in the format of its protocol.
     pub subscription: Vec<u8>,
-    /// Its partitions, in the format of its protocol.
+    /// The member's partitions, in the format of its protocol.
     pub assignment: Vec<u8>,
 }
 
@@ -128,30 +128,30 @@ pub enum Entry {
     Group {
         /// The group.
         group: String,
-        /// Its last generation.
+        /// The group's last generation.
         value: Option<Generation>,
     },
     /// A group whose partitions the broker assigns (KIP-848).
     Epoch {
         /// The group.
         group: String,
-        /// Its epoch.
+        /// The group's epoch.
         value: Option<i32>,
     },
-    /// A member of such a group.
+    /// A member of a group whose partitions the broker assigns.
     Member {
         /// The group.
         group: String,
-        /// Its id.
+        /// The member's id.
         member: String,
-        /// What it wants.
+        /// The member's subscription and settings.
         value: Option<MemberInfo>,
     },
-    /// The partitions of such a member.
+    /// The partitions of a member of a group whose partitions the broker assigns.
     Partitions {
         /// The group.
         group: String,
-        /// Its id.
+        /// The member's id.
         member: String,
         /// The partitions.
         value: Option<MemberPartitions>,
@@ -190,35 +190,36 @@ impl Entry {
 /// What is known of a member whose partitions the broker assigns.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberInfo {
-    /// The name that it keeps over restarts, if it has one.
+    /// The name that the member keeps over restarts, if it has one.
     pub instance: Option<String>,
-    /// Where it runs, if it says so.
+    /// Where the member runs, if it says so.
     pub rack: Option<String>,
     /// The client's name for itself.
     pub client: String,
-    /// Its address.
+    /// The member's address.
     pub host: String,
-    /// The names of the topics that it wants.
+    /// The names of the topics that the member wants.
     pub topics: Vec<String>,
-    /// It also wants the topics whose names match this regular expression.
+    /// The member also wants the topics whose names match this regular expression.
     pub pattern: Option<String>,
-    /// How long it may take to give partitions back, in milliseconds.
+    /// How long the member may take to give partitions back, in milliseconds.
     pub rebalance_ms: i32,
-    /// How it wants the partitions to be assigned.
+    /// How the member wants the partitions to be assigned.
     pub assignor: Option<String>,
-    /// It speaks the classic protocol. It has no `assignor` then.
+    /// The member speaks the classic protocol. It has no `assignor` then.
     pub classic: Option<ClassicInfo>,
 }
 
 /// What is known of a member with the classic protocol in a group whose partitions the broker assigns.
 ///
-/// It is stored as the member's assignor, as in `classic,45000,range`. Kafka has a tagged field for it, but
-/// version 0.2 could not read the group then. It ignores an assignor that it does not know.
+/// This information is stored as the member's assignor, as in `classic,45000,range`. Kafka has a tagged field
+/// for it, but version 0.2 could not read the group then. That version ignores an assignor that it does not
+/// know.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClassicInfo {
-    /// How long it may be silent, in milliseconds.
+    /// How long the member may be silent, in milliseconds.
     pub session_ms: i32,
-    /// The names of its assignors, the best one first.
+    /// The names of the member's assignors, the best one first.
     pub protocols: Vec<String>,
 }
 
@@ -247,13 +248,13 @@ pub type PartitionsByTopic = Vec<(Uuid, Vec<i32>)>;
 /// The partitions of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberPartitions {
-    /// Its epoch.
+    /// The member's epoch.
     pub epoch: i32,
-    /// Its epoch before that.
+    /// The member's previous epoch.
     pub previous_epoch: i32,
-    /// Those that it may read.
+    /// The partitions that the member may read.
     pub assigned: PartitionsByTopic,
-    /// Those that it has to give back.
+    /// The partitions that the member has to give back.
     pub revoking: PartitionsByTopic,
 }
 

@@ -1,4 +1,5 @@
-//! Reads the usual heartbeat of a group's member where it is, and writes the reply that nothing has changed.
+//! Reads the usual heartbeat of a group's member in the receive buffer, and writes the reply that nothing has
+//! changed.
 //!
 //! Invariant: what [`Heartbeat::read`] accepts, [`Request`](crate::request::Request) accepts too, with the
 //! same fields. Tested by `fuzz_heartbeats_in_place`.
@@ -28,9 +29,9 @@ pub struct Heartbeat<'a> {
     pub group: &'a str,
     /// The id of the member.
     pub member: &'a str,
-    /// The name that it keeps over restarts.
+    /// The name that the member keeps over restarts.
     pub instance: Option<&'a str>,
-    /// Its generation or epoch.
+    /// The member's generation or epoch.
     pub generation: i32,
 }
 

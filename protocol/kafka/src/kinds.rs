@@ -9,7 +9,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 
 /// The body of a request.
 pub trait RequestBody: Sized {
-    /// Decodes it. Its strings and batches are slices of the request.
+    /// Decodes the body. Its strings and batches are slices of the request.
     ///
     /// # Errors
     /// If a field is invalid.
@@ -25,7 +25,7 @@ pub trait ReplyBody {
     /// # Errors
     /// If a field is set that this version does not have, or is too long.
     fn length(&self, version: i16) -> anyhow::Result<usize>;
-    /// Encodes it.
+    /// Encodes the body.
     ///
     /// # Errors
     /// As [`ReplyBody::length`].

@@ -1,4 +1,4 @@
-//! Reads the usual commit of offsets where it is, and writes its reply.
+//! Reads the usual commit of offsets in the receive buffer, and writes its reply.
 //!
 //! Invariant: what [`OffsetCommit::read`] accepts, [`Request`](crate::request::Request) accepts too, with the
 //! same fields. Tested by `fuzz_commits_in_place`.
@@ -24,11 +24,11 @@ pub struct OffsetCommit<'a> {
     pub group: &'a str,
     /// The id of the member; empty if the client is none.
     pub member: &'a str,
-    /// The name that it keeps over restarts.
+    /// The name that the member keeps over restarts.
     pub instance: Option<&'a str>,
-    /// Its generation or epoch; negative if the client is no member.
+    /// The member's generation or epoch; negative if the client is no member.
     pub generation: i32,
-    /// Its offsets, of which there is at least one.
+    /// The committed offsets. There is at least one.
     pub offsets: Items<'a, Offset<'a>>,
 }
 
@@ -43,7 +43,7 @@ pub struct Offset<'a> {
     pub offset: i64,
     /// The leader epoch of the last record before it; -1 if it is not known.
     pub leader_epoch: i32,
-    /// What the client keeps with it.
+    /// The text that the client stores with the offset.
     pub metadata: &'a str,
 }
 

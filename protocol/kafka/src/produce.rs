@@ -1,7 +1,7 @@
-//! Reads a produce where it is, and writes the reply for batches that were stored.
+//! Reads a produce in the receive buffer, and writes the reply for batches that were stored.
 //!
 //! Invariant: what [`Produce::read`] accepts, [`Request`](crate::request::Request) accepts too, with the same
-//! fields. It leaves all other requests to that, also unusual valid ones. Tested by `fuzz_produces_in_place`.
+//! fields. `Request` reads all other requests, also unusual valid ones. Tested by `fuzz_produces_in_place`.
 
 use bytes::{BufMut, BytesMut};
 
@@ -22,7 +22,7 @@ pub const MAX_PARTITIONS: usize = 1_024;
 pub struct Produce<'a> {
     /// The version of the request.
     pub version: i16,
-    /// The client's number for it.
+    /// The correlation id: the client's number for the request.
     pub correlation: i32,
     /// The client's name for itself; empty if it has none.
     pub client: &'a str,
@@ -60,7 +60,7 @@ impl<'a> Produce<'a> {
         Some(Produce { version, correlation, client, transaction, acks, batches })
     }
 
-    /// Its batches, of which there is at least one.
+    /// The request's batches, of which there is at least one.
     pub fn batches(&self) -> Batches<'a> {
         self.batches
     }
@@ -83,7 +83,7 @@ pub struct Acked<'a> {
     pub topic: &'a str,
     /// The number of the partition.
     pub partition: i32,
-    /// The offset of its first record.
+    /// The offset of the batch's first record.
     pub base_offset: i64,
     /// The first offset of the partition that may be read.
     pub start_offset: i64,

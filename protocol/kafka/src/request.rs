@@ -13,11 +13,11 @@ pub const LENGTH_BYTES: usize = 4;
 /// A request, whose lengths and counts are checked.
 #[derive(Debug)]
 pub struct Request {
-    /// The number of its kind.
+    /// The API key: the number of the request's kind.
     pub key: i16,
-    /// The version of its kind.
+    /// The version of the request.
     pub version: i16,
-    /// The client's number for it. The reply repeats it.
+    /// The correlation id: the client's number for the request. The reply repeats it.
     pub correlation: i32,
     /// The client's name for itself.
     pub client: Option<StrBytes>,
@@ -39,7 +39,7 @@ pub enum RequestError {
         /// The client's name for itself.
         client: Option<String>,
     },
-    /// Its lengths do not fit.
+    /// The lengths in the request do not fit.
     #[error(transparent)]
     Shape(#[from] ShapeError),
     /// A field is invalid.

@@ -1,8 +1,8 @@
 //! Ringlog's addition to DescribeProducers, with which a mirror reads scheduled records. `docs/wire.md`
 //! describes the bytes.
 //!
-//! It is a tagged field of the request and of the reply. So no other client sees it, and a broker that does
-//! not know it answers without it.
+//! The addition is a tagged field of the request and of the reply. So no other client sees it, and a broker
+//! that does not know it answers without it.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use uuid::Uuid;
@@ -12,10 +12,10 @@ pub const TAG: i32 = 0x524c;
 /// The most partitions of one request.
 pub const MAX_QUESTIONS: usize = 1_000;
 
-/// A question about the schedule of one partition.
+/// A request for the schedule of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// The id of its topic, and its number.
+    /// The id of the topic, and the number of the partition.
     pub partition: (Uuid, i32),
     /// The epoch of the leader that the mirror knows.
     pub leader_epoch: i32,

@@ -55,7 +55,7 @@ pub enum ShapeError {
     /// A tagged field is longer or shorter than it says.
     #[error("a tagged field does not have the length that it says")]
     TagLength,
-    /// Its arrays are too long.
+    /// The request's arrays are too long.
     #[error("the request has more than {MAX_ELEMENTS} elements")]
     TooManyElements,
 }

@@ -30,14 +30,14 @@ pub struct ShareRequest {
     pub limits: Option<Limits>,
     /// A fetch adds these partitions to the session.
     pub partitions: Vec<(Partition, Vec<Acknowledgement>)>,
-    /// It removes these.
+    /// A fetch removes these partitions from the session.
     pub forgotten: Vec<Partition>,
 }
 
 /// What a fetch wants.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// How long it may wait for a record.
+    /// How long the fetch may wait for a record.
     pub wait_ms: i32,
     /// The most bytes, unless the first batch is larger.
     pub bytes: i32,
@@ -48,7 +48,7 @@ pub struct Limits {
 /// The outcomes of some records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acknowledgement {
-    /// Their offsets.
+    /// The offsets of the records.
     pub offsets: RangeInclusive<i64>,
     /// One for all, or one for each: 0 gap, 1 accept, 2 release, 3 reject, 4 renew.
     pub types: Vec<i8>,
@@ -123,9 +123,9 @@ pub struct Summary<'a> {
 pub struct Answered<'a> {
     /// The partition.
     pub partition: Partition,
-    /// Why its acknowledgements have failed.
+    /// Why the acknowledgements for the partition have failed.
     pub acknowledge_error: Error<'a>,
-    /// Why it has given no records. Only the reply to a fetch has this and the rest.
+    /// Why the partition has given no records. Only the reply to a fetch has this field and the later ones.
     pub fetch_error: Error<'a>,
     /// The batches.
     pub batches: &'a [Bytes],
@@ -197,7 +197,7 @@ fn put_error(reply: &mut Writer<'_>, (number, message): Error<'_>) {
 /// A group in the reply to DescribeShareGroupOffsets.
 #[derive(Clone, Debug, Default)]
 pub struct GroupOffsets {
-    /// Its name.
+    /// The group's name.
     pub group: String,
     /// Kafka's number of an error; 0 if there is none.
     pub error: i16,
@@ -205,14 +205,14 @@ pub struct GroupOffsets {
     pub topics: Vec<(String, Uuid, Vec<PartitionOffsets>)>,
 }
 
-/// A partition in that reply. What is not known is -1.
+/// A partition in the reply to DescribeShareGroupOffsets. An unknown value is -1.
 #[derive(Clone, Copy, Debug)]
 pub struct PartitionOffsets {
-    /// Its number.
+    /// The partition's number.
     pub partition: i32,
     /// All records before this offset are done.
     pub start: i64,
-    /// The epoch of its leader.
+    /// The epoch of the partition's leader.
     pub leader_epoch: i32,
     /// The offsets that are not done.
     pub lag: i64,

@@ -13,9 +13,9 @@ const VERSION: i16 = 0;
 /// What a producer with a transactional id does now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// It has no transaction yet.
+    /// The producer has no transaction yet.
     Empty,
-    /// It writes records.
+    /// The producer writes records.
     Ongoing,
     /// The outcome is decided: commit, or abort. Not every partition has its marker.
     Ending(bool),
@@ -38,15 +38,15 @@ pub const PHASES: [Phase; 6] = [
 pub struct Transaction {
     /// The producer.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer's epoch.
     pub epoch: i16,
-    /// How long it may take for a transaction, in milliseconds.
+    /// How long the producer may take for a transaction, in milliseconds.
     pub timeout_ms: i32,
-    /// What it does.
+    /// The phase of the transaction.
     pub phase: Phase,
-    /// The partitions in which it writes, by the names of their topics.
+    /// The partitions in which the producer writes, by the names of their topics.
     pub partitions: BTreeSet<(String, i32)>,
-    /// When this has changed, in Unix milliseconds.
+    /// When the transaction has last changed, in Unix milliseconds.
     pub changed_ms: i64,
     /// When the transaction began, or -1.
     pub began_ms: i64,

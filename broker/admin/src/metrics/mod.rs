@@ -1,5 +1,5 @@
-//! The table of metrics. Their names are an interface: docs/monitoring.md lists them, and tests hold that
-//! page, the dashboard and the alerts to this table. `sums` adds up what the cores have reported.
+//! The table of metrics. Their names are an interface: docs/monitoring.md lists them, and tests compare that
+//! page, the dashboard and the alerts with this table. `sums` adds up what the cores have reported.
 
 pub mod remote;
 mod sums;
@@ -29,7 +29,7 @@ macro_rules! table {
     };
 }
 
-/// Those of `/metrics`.
+/// The metrics of `/metrics`.
 pub const OF_NODE: &[Metric<Snapshot>] = table! {
     gauge partitions_without_leader [] "Partitions of the cluster that no node leads."
         |all, to| of_quorum(all, to, |cluster| cluster.without_leader);
@@ -236,7 +236,7 @@ pub const OF_NODE: &[Metric<Snapshot>] = table! {
         sums::keys_fetched;
 };
 
-/// Those of `/metrics/partitions`.
+/// The metrics of `/metrics/partitions`.
 pub const OF_PARTITIONS: &[Metric<Snapshot>] = table! {
     gauge partition_is_leader [topic partition] "1 if this node leads the partition."
         |all, to| each_partition(all, to, |partition| u8::from(partition.is_leader));

@@ -41,7 +41,7 @@ pub fn calls(all: &Snapshot, to: &mut Series<'_>) {
     }
 }
 
-/// How many different things do not work on this node.
+/// The number of different problems with the object store on this node.
 pub fn problems(all: &Snapshot) -> Option<usize> {
     of_cores(all).next()?;
     Some(of_cores(all).flat_map(|core| &core.problems).collect_cold::<BTreeSet<_>>().len())

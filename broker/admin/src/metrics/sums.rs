@@ -25,7 +25,7 @@ pub struct TopicSum {
     pub bytes: u64,
 }
 
-/// All cores, or none.
+/// The reports of all cores, or none if a core has not answered.
 pub fn whole(all: &Snapshot) -> impl Iterator<Item = &CoreReport> {
     let is_whole = all.is_whole();
     all.cores().map(|(_, core)| core).filter(move |_| is_whole)
@@ -117,7 +117,7 @@ pub fn acks(all: &Snapshot, to: &mut Series<'_>) {
     }
 }
 
-/// `outcome` is 0 for those that have succeeded, and 1 for the others.
+/// `outcome` is 0 for the logins that have succeeded, and 1 for the others.
 pub fn each_login(all: &Snapshot, to: &mut Series<'_>, outcome: usize) {
     let logins = whole(all).flat_map(|core| &core.security.logins);
     let sums = sum_by(logins.map(|(key, counts)| (key, counts[outcome])));

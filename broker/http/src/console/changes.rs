@@ -1,5 +1,5 @@
-//! What the forms do. Each change is a request of the user's inner client, so the cluster checks and audits
-//! it.
+//! The changes that the forms make. Each change is a request of the user's inner client, so the cluster
+//! checks and audits it.
 
 use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, StatusCode, header};
@@ -26,7 +26,7 @@ use crate::produce;
 use crate::query::number_in;
 use crate::registry::{self, Port};
 
-/// Each change, and what the next page says.
+/// Each change, and the message that the next page shows.
 const DONE: &[(&str, &str)] = &[
     ("create-topic", "The topic is created."),
     ("add-partitions", "The partitions are added."),
@@ -54,7 +54,7 @@ const DONE: &[(&str, &str)] = &[
     ("delete-subject", "The subject is deleted."),
 ];
 
-/// What a page says after this change.
+/// The message that a page shows after this change.
 pub fn done(change: &str) -> Option<&'static str> {
     DONE.iter().find(|(name, _)| *name == change).map(|(_, words)| *words)
 }
@@ -108,7 +108,7 @@ impl Sent<'_> {
         number_in(self.text(name), &(least..=most)).map_err(|why| Problem::invalid(format!("{name}: {why}")))
     }
 
-    /// The name, if it was typed again.
+    /// The name in this field, if the user has confirmed it by typing it again.
     fn confirmed(&self, name: &str) -> Result<&str, Problem> {
         let name = self.text(name);
         let is_confirmed = [name.trim(), shown(name).trim()].contains(&self.text("confirm"));

@@ -7,7 +7,7 @@ use super::words::{self, UNKNOWN, Unit};
 use crate::figures::{Line, Slot, quantile};
 
 const WIDTH: f64 = 600.0;
-/// The axes of times end at one of these seconds, so that its half is a round time too.
+/// An axis of times ends at one of these numbers of seconds, so that its middle is a round time too.
 const ROUND_TIMES: [f64; 14] = [
     2.0,
     4.0,
@@ -41,7 +41,7 @@ pub struct History {
 #[derive(Clone, Default)]
 pub struct Trace {
     pub name: &'static str,
-    /// The number of its colour.
+    /// The number of the line's colour.
     pub ink: u8,
     pub line: String,
     pub area: String,
@@ -51,7 +51,7 @@ pub struct Chart {
     pub title: &'static str,
     pub present: String,
     pub traces: Vec<Trace>,
-    /// The values of the three rules, from the top.
+    /// The values of the three grid lines, from the top.
     pub labels: [String; 3],
     /// The value of the first trace in each slot, for the crosshair.
     pub values: String,
@@ -59,7 +59,7 @@ pub struct Chart {
     pub ticks: String,
     pub time: Range<i64>,
     pub range: String,
-    /// With a time at its end, it leads to the records of that time.
+    /// The start of a link. With a time appended, the link leads to the records of that time.
     pub link: String,
 }
 

@@ -10,7 +10,7 @@ pub enum Input {
     Line,
     Lines,
     Password,
-    /// Its value is `true` or empty.
+    /// A checkbox. Its value is `true` or empty.
     Check,
     Choice(Vec<String>),
 }
@@ -35,7 +35,7 @@ impl Field {
         Field { is_required: true, ..Field::new(name, label, Input::Line) }
     }
 
-    /// The first choice is the usual one.
+    /// The first choice is the default.
     pub fn choice(name: &'static str, label: &str, all: impl IntoIterator<Item: ToString>) -> Field {
         let all = Vec::from_iter(all.into_iter().map(|one| one.to_string()));
         Field {
@@ -64,7 +64,7 @@ pub struct Form {
     /// without a value, and is repeated for each line of it.
     pub pattern: String,
     pub is_dangerous: bool,
-    /// Why the user cannot use it.
+    /// Why the user cannot use the form.
     pub refusal: Option<String>,
 }
 
@@ -73,13 +73,13 @@ pub fn word(name: &str) -> String {
     quoted(name).replace('{', "{''")
 }
 
-/// A name at the end of [`Form::pattern`]. It may look like a flag.
+/// A name at the end of [`Form::pattern`]. The name may look like a flag.
 pub fn last_word(name: &str) -> String {
     format!("{}{}", if name.starts_with('-') { "-- " } else { "" }, word(name))
 }
 
 impl Form {
-    /// A form for this change. What it is about is in the address, because browsers change line ends in
+    /// A form for this change. The names in `about` are in the address, because browsers change line ends in
     /// fields.
     pub fn new(button: &'static str, title: &str, change: &str, about: &[(&str, &str)]) -> Form {
         let action = address(&format!("/console/change/{change}"), about);
@@ -102,7 +102,7 @@ impl Form {
         Form { is_dangerous: true, ..self }
     }
 
-    /// Asks for the name of what is lost.
+    /// Makes the user type the name of the thing that is deleted.
     pub fn confirmed(self, name: &str) -> Form {
         self.dangerous().fields([Field::required("confirm", &format!("Type {} to confirm", shown(name)))])
     }
@@ -117,7 +117,7 @@ impl Form {
         format!("form-{:x}", hasher.finish())
     }
 
-    /// The command line with the first values.
+    /// The command line with the initial values of the fields.
     pub fn command(&self) -> String {
         let mut command = self.pattern.clone();
         for Field { name, value, .. } in &self.fields {

@@ -21,7 +21,7 @@ pub(super) type Figures = BTreeMap<u32, Present>;
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct AuditEntry {
-    /// Its time in Unix milliseconds, its offset and its partition.
+    /// The record's time in Unix milliseconds, its offset and its partition.
     #[serde(skip)]
     pub place: (i64, i64, u32),
     pub principal: String,
@@ -50,14 +50,15 @@ pub trait Host: Send + Sync {
         resource: (ResourceKind, String),
     ) -> BoxFuture<'_, bool>;
 
-    /// The answer of a node to a [`Question`](crate::figures::Question), both as JSON.
+    /// Sends a [`FiguresRequest`](crate::figures::FiguresRequest) to a node, and returns its reply. Both are
+    /// JSON.
     fn ask(&self, node: u32, question: String) -> BoxFuture<'_, Option<Vec<u8>>>;
 
     /// The exchanges, queues and sessions that a user may see, if this node listens for their protocols.
     fn listing(&self, caller: Caller) -> BoxFuture<'_, Listing>;
 }
 
-/// What all pages of a node share. It is an extension of their requests.
+/// The state that all pages of a node share. It is an extension of their requests.
 pub struct Console {
     pub(super) host: Box<dyn Host>,
     pub(super) is_read_only: bool,

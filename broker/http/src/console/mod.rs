@@ -2,8 +2,8 @@
 //!
 //! `routes` names a function for each path. A function of `pages` gets a `visit`, asks the cluster as the
 //! user, and returns the blocks of its page (`view`, `table`, `form`, `chart`, `value`). `render` turns those
-//! into HTML. `survey` collects the figures of all nodes, and `verdict` judges them. `changes` has what forms
-//! do, `search` finds records, and `transactions` marks those that are not committed.
+//! into HTML. `survey` collects the figures of all nodes, and `verdict` finds the problems in them. `changes`
+//! has what forms do, `search` finds records, and `transactions` marks those that are not committed.
 //!
 //! Invariants:
 //! - Only templates write markup, and they escape all values. So names and records stay text.

@@ -6,10 +6,10 @@ use std::time::Duration;
 use ringlog_broker_base::limits::CONSOLE_SEARCH_BYTES_PER_SECOND;
 use tokio::time::{Instant, sleep_until};
 
-/// Time that was not used is kept for so long, so the first page of a topic does not wait.
+/// Up to this much unused time is saved, so the first page of a topic does not wait.
 const SAVED: Duration = Duration::from_millis(100);
 
-/// When the bytes that were read so far are within the rate.
+/// The time at which the bytes that were read so far are within the rate.
 pub struct Pace(Mutex<Instant>);
 
 impl Pace {
@@ -17,7 +17,7 @@ impl Pace {
         Pace(Mutex::new(Instant::now()))
     }
 
-    /// Counts bytes that were read, and waits until more may be.
+    /// Counts bytes that were read, and waits until more may be read.
     pub async fn count(&self, bytes: usize) {
         let now = Instant::now();
         let due = self.due(bytes, now);

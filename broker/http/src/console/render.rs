@@ -34,7 +34,7 @@ const SECTIONS: [(&str, &str); 8] = [
     ("Access", "/console/access"),
 ];
 
-/// A page with the rail and the header.
+/// A page with the navigation and the header.
 #[derive(Template)]
 #[template(path = "page.html")]
 pub struct Frame {
@@ -46,16 +46,16 @@ pub struct Frame {
     pub has_session: bool,
 }
 
-/// A page for a visitor who is not let in.
+/// A page without navigation, for a client that is refused or must log in.
 #[derive(Template)]
 #[template(path = "alone.html")]
 struct Alone {
     title: &'static str,
     state: State,
     reason: String,
-    /// Where the form for a login is sent.
+    /// The address to which the login form is sent.
     login: Option<String>,
-    /// The browser asks again.
+    /// The browser reloads the page.
     waits: bool,
 }
 

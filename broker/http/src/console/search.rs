@@ -24,11 +24,11 @@ use crate::reading::{bytes_of, decode};
 
 /// The records of a page.
 pub const PAGE: usize = 50;
-/// The first round reads about so many records.
+/// The first round reads about this many records.
 const FIRST_RECORDS: usize = 2_000;
-/// Later rounds read about so many bytes.
+/// Later rounds read about this many bytes.
 const ROUND_BYTES: usize = 16 << 20;
-/// After so many corrupt offsets, the rest of a window is given up.
+/// After this many corrupt offsets, the rest of a window is skipped.
 const MOST_CORRUPT: usize = 200;
 const READ_AT_ONCE: usize = 16;
 const PREFETCH_BYTES: usize = 128 << 10;
@@ -47,7 +47,7 @@ pub struct Search<'a> {
     pub client: &'a Client,
     /// `None`: there are no producers to delay.
     pub pace: Option<&'a Pace>,
-    /// Its name and its id.
+    /// The topic's name and id.
     pub topic: (&'a str, u64),
     pub filter: Option<Filter>,
     pub is_backward: bool,
@@ -63,12 +63,13 @@ pub struct Found {
     pub troubles: Vec<String>,
 }
 
-/// What a round has read of one partition.
+/// The records that a round has read from one partition.
 #[derive(Default)]
 struct Window {
     partition: u32,
     offsets: Range<i64>,
-    /// The nearest first. One more than a page can take, so that the last one says where to go on.
+    /// The nearest row is first. There is one row more than a page can take, so that the last one says where
+    /// to continue.
     rows: VecDeque<Row>,
     /// The largest distance of any record.
     reach: Option<i64>,
@@ -102,7 +103,7 @@ impl Search<'_> {
         Ok(found)
     }
 
-    /// Grows with the way from the beginning of the search.
+    /// A number that grows with a record's distance from the start of the search.
     fn distance(&self, time_ms: i64) -> i64 {
         if self.is_backward { time_ms.saturating_neg() } else { time_ms }
     }
@@ -122,7 +123,7 @@ impl Search<'_> {
         }
     }
 
-    /// Moves over a window, up to its first row that was not taken.
+    /// Advances the search over a window, up to its first row that was not taken.
     fn pass(&mut self, window: Window, found: &mut Found) {
         let mut left = self.left.remove(&window.partition).expect("it was read");
         let (before, next) = (left.end - left.start, window.rows.front().map(|row| row.offset));

@@ -16,10 +16,10 @@ use crate::describe::cluster::{NodeStatus, Status};
 use crate::describe::problem::Problem;
 use crate::figures::{Line, Question, Reader, Slot, Subject, Topic, Window};
 
-/// The time of a chart.
+/// The time range of a chart.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct TimeRange {
-    /// In an address.
+    /// The value of the parameter `range`.
     pub word: &'static str,
     pub name: &'static str,
     length_ms: u32,
@@ -46,7 +46,7 @@ pub struct Survey {
     pub readers: BTreeMap<(String, String), Reader>,
 }
 
-/// The answers of the nodes that give one in time.
+/// The replies of the nodes that answer in time.
 async fn ask<T: DeserializeOwned>(console: &Console, nodes: &[u32], question: &Question) -> BTreeMap<u32, T> {
     let answers = ask_for_json(console, nodes, question).await.into_iter();
     answers.filter_map(|(node, json)| Some((node, serde_json::from_slice(&json).ok()?))).collect_cold()
@@ -138,7 +138,7 @@ impl Survey {
         })
     }
 
-    /// Each group and queue over all its topics. Its `topic` is the one with the oldest record.
+    /// Each group and queue over all its topics. The field `topic` is the one with the oldest record.
     pub fn groups(&self) -> BTreeMap<&str, Reader> {
         let mut groups = BTreeMap::new();
         for ((name, _), one) in &self.readers {
@@ -189,7 +189,7 @@ impl Survey {
                     (sum.slots[at], sum.is_partial[at]) = (None, false);
                 }
             }
-            // The charts of a new cluster show the time that it has had.
+            // The charts of a new cluster show only the time since its start.
             let unused = first.min(sum.slots.len() - LEAST_SLOTS);
             sum.time.start += unused as i64 * i64::from(step_ms);
             (sum.slots, sum.is_partial) = (sum.slots.split_off(unused), sum.is_partial.split_off(unused));

@@ -12,7 +12,7 @@ use crate::query::Query;
 
 const PAGE_ROWS: usize = 100;
 
-/// How well something is, the best first.
+/// The health of a node, topic or group, the best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
     /// Neither good nor bad.
@@ -24,7 +24,7 @@ pub enum State {
 }
 
 impl State {
-    /// The name of its colour and of its icon.
+    /// The name of the state's colour and icon.
     pub fn name(self) -> &'static str {
         match self {
             State::Plain => "plain",
@@ -76,7 +76,7 @@ impl Look {
 #[derive(Clone, Default)]
 pub struct Cell {
     pub text: String,
-    /// Shown under the pointer.
+    /// The tooltip.
     pub exact: String,
     pub link: String,
     pub look: Look,
@@ -163,7 +163,7 @@ impl Cell {
 pub struct Column {
     pub name: &'static str,
     pub class: &'static str,
-    /// Sorts by it.
+    /// The address that sorts by this column.
     pub link: String,
     /// The value of `aria-sort`.
     pub sorted: &'static str,
@@ -181,7 +181,7 @@ pub struct Table {
     pub title: String,
     pub columns: Vec<Column>,
     pub rows: Vec<Vec<Cell>>,
-    /// What is said without rows, and the command that adds some.
+    /// The message for a table without rows, and the command that adds some.
     pub empty: (String, String),
     pub forms: Vec<Form>,
     pub finder: Option<Finder>,

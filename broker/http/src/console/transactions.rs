@@ -20,7 +20,7 @@ const PREFETCH_BYTES: usize = 16 << 10;
 #[derive(Clone, Copy)]
 pub enum Mark {
     Aborted,
-    /// It is at or after the first record of a transaction that is open.
+    /// The record is at or after the first record of a transaction that is open.
     Pending,
     /// The leader has not answered in time. It also sends nothing if only aborted records are left before an
     /// open transaction.
@@ -28,7 +28,7 @@ pub enum Mark {
 }
 
 impl Mark {
-    /// Its word, and what that means.
+    /// The mark's label, and its explanation.
     pub fn words(self) -> (&'static str, &'static str) {
         match self {
             Mark::Aborted => ("aborted", "Its transaction was aborted. Readers of committed records skip it"),

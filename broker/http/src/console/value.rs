@@ -5,7 +5,7 @@ use serde::de::IgnoredAny;
 
 use super::words::{self, SHOWN_CHARS, shown};
 
-/// More of a value is a download.
+/// The rest of a longer value is available only as a download.
 pub const SHOWN_BYTES: usize = 64 << 10;
 /// Deeper JSON is neither indented further nor folded.
 const MOST_INDENTS: usize = 24;
@@ -88,7 +88,7 @@ impl Code {
         }
     }
 
-    /// Makes a fold of each object and array that has lines of its own.
+    /// Makes each object and array foldable that has lines of its own.
     pub fn folded(self) -> Code {
         let (mut parts, mut line, mut depth) = (Vec::new(), Vec::new(), 0);
         let edge = |name| (name, String::new());

@@ -1,6 +1,6 @@
-//! Whether the cluster is well, and why not.
+//! The health of the cluster, and the reasons if it is not healthy.
 //!
-//! Invariant: what cannot be asked is unknown, and never well. Tested by
+//! Invariant: a state that cannot be read is shown as unknown, and never as healthy. Tested by
 //! `the_overview_names_a_lost_node_at_any_other`.
 
 use std::cmp::Reverse;
@@ -15,14 +15,14 @@ use super::words::{self, address, counted, group_path, sentence, shown, topic_pa
 use crate::describe::cluster::{self, Status};
 use crate::figures::{Present, Reader};
 
-/// A group with members is late with so many seconds of lag, as in the alerts for Prometheus.
+/// A group with members is late with this many seconds of lag, as in the alerts for Prometheus.
 const GROUP_LATE: f64 = 600.0;
 const QUEUE_LATE: f64 = 3600.0;
 pub const MIRROR_LATE: f64 = 300.0;
 const POINT_LATE: f64 = 600.0;
-/// A group is stuck if the offset of a partition with records left does not move for so many seconds.
+/// A group is stuck if the offset of a partition with records left does not move for this many seconds.
 const STUCK_AFTER: f64 = 60.0;
-/// A group with members and records should have its first offset after so many seconds.
+/// A group with members and records should have its first offset after this many seconds.
 const FIRST_COMMIT_WITHIN: f64 = 300.0;
 /// Groups commit every few seconds, so a smaller lag says nothing.
 const KEEPS_UP_WITHIN: f64 = 15.0;
@@ -31,7 +31,7 @@ const STEADY_SHARE: f64 = 0.01;
 const DISK_FULL_SHARE: f64 = 0.9;
 const DISK_FULL_WITHIN: f64 = 4.0 * 3600.0;
 const CERTIFICATE_ENDS_WITHIN_MS: i64 = 14 * 86_400_000;
-/// Only so many groups, or topics of a node, get a finding.
+/// At most this many groups, or topics of a node, get a finding.
 const MOST_NAMED: usize = 5;
 
 pub struct Finding {
@@ -47,7 +47,7 @@ pub struct Verdict {
     pub findings: Vec<Finding>,
 }
 
-/// How a group or a queue is doing.
+/// The progress of a group or a queue: a state and its label.
 pub fn progress(reader: &Reader) -> (State, String) {
     if reader.topic.is_empty() {
         let state = if reader.standing >= FIRST_COMMIT_WITHIN { State::Warn } else { State::Unknown };

@@ -1,4 +1,4 @@
-//! What a page consists of.
+//! The parts of a page.
 
 use super::chart::Chart;
 use super::form::Form;
@@ -9,7 +9,7 @@ use super::words::shown;
 pub type Facts = Vec<(&'static str, Cell)>;
 
 pub enum Block {
-    /// The verdict with its findings, and these words beside it.
+    /// The verdict with its findings, and this text beside it.
     Verdict(String),
     Note(State, String),
     Facts(Facts),
@@ -58,9 +58,9 @@ pub struct Record {
 
 #[derive(Default)]
 pub struct Page {
-    /// Its entry in the rail.
+    /// The page's entry in the navigation.
     pub section: &'static str,
-    /// The pages above it.
+    /// The links to the pages above this one.
     pub path: Vec<Link>,
     pub title: String,
     pub forms: Vec<Form>,

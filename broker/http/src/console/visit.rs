@@ -1,4 +1,4 @@
-//! What the function of a page gets.
+//! The request, the client and the cluster's state that the function of a page gets.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::call::Call;
 use crate::describe::cluster;
 use crate::describe::problem::Problem;
 
-/// Until a cluster has run for so many seconds, its charts have the shortest range.
+/// Until a cluster has run for this many seconds, its charts have the shortest range.
 const YOUNG_FOR: f64 = 1200.0;
 
 /// One request for a page.
@@ -50,7 +50,7 @@ impl Visit {
         let may_describe = may(&console, &call, Operation::Describe, Resource::CLUSTER).await;
         let status = match may_describe {
             true => soon(cluster::status(&client.admin())).await,
-            // Its health would be refused, and fill the audit topic.
+            // A request for the cluster's health would be refused, and would fill the audit topic.
             false => soon(client.admin().cluster(None)).await.map(|known| cluster::Status::of(&known)),
         };
         let survey = Survey::take(Arc::clone(&console), status, call.user.node, may_describe).await;
@@ -110,7 +110,7 @@ impl Visit {
         self.read_only().or(self.lacks(operation, resource).await)
     }
 
-    /// Fails without an audit record, because a page is asked for again and again.
+    /// Checks a permission. A refusal gets no audit record, because browsers reload a page every few seconds.
     pub async fn needs(&self, operation: Operation, resource: Resource<'_>) -> Result<(), Problem> {
         let refusal = self.lacks(operation, resource).await;
         refusal.map_or(Ok(()), |why| Err(Problem::of(ringlog_client::ErrorCode::NOT_AUTHORIZED, why)))

@@ -10,7 +10,7 @@ use serde::Serialize;
 pub async fn status(admin: &Admin) -> Result<Status, AdminError> {
     let cluster = admin.cluster(None).await?;
     let health = admin.health().await.map_err(|error| error.to_string());
-    // It needs the same permission, and a quorum.
+    // The request `operation` needs the same permission, and a quorum.
     let is_known = health.as_ref().is_ok_and(|health| health.survives.is_some());
     let mut status = Status::of(&cluster).with(health.map(Health::from));
     if is_known && let Ok(mut operation) = admin.operation().await {
@@ -82,14 +82,14 @@ impl From<ClusterHealth> for Health {
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
     Running,
-    /// It leads only what no other node can lead.
+    /// The node leads only the partitions that no other node can lead.
     Drained,
-    /// Its disk has no space.
+    /// The node's disk has no space.
     Full,
-    /// It runs, and cannot do a part of its work.
+    /// The node runs, but cannot do a part of its work.
     Sick,
     Away,
-    /// The broker that answered does not hear it, and there is no quorum that knows more.
+    /// The broker that answered does not hear the node, and there is no quorum that knows more.
     Unknown,
 }
 

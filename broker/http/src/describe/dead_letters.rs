@@ -1,7 +1,8 @@
-//! Reads the dead letters of a queue that no person has decided about, and redrives or discards them.
+//! Reads the dead letters of a queue that are neither redriven nor discarded yet, and redrives or discards
+//! them.
 //!
-//! How far that is done in each partition is the start of a second queue, `NAME.redrive`, on the topic of the
-//! dead letters. Unlike the offsets of a consumer group, it does not expire.
+//! The progress in each partition is stored as the start of a second queue, `NAME.redrive`, on the topic of
+//! the dead letters. Unlike the offsets of a consumer group, it does not expire.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -33,10 +34,10 @@ pub const NO_TOPIC: &str = "no_dead_letter_topic";
 /// The header that counts how often a record was copied back.
 const COPIES: &str = "__dlq.redrives";
 
-/// If the work is interrupted, the letters of so much time are decided again.
+/// If the work is interrupted, the dead letters of this much time are decided again.
 pub const STORED_EVERY: Duration = Duration::from_millis(200);
 
-/// How long the next letter may take.
+/// How long the next dead letter may take.
 const READ_WITHIN: Duration = Duration::from_secs(30);
 
 /// Makes a future that is ready after this time. The command line has no runtime with timers.
@@ -45,23 +46,23 @@ pub type Timer = fn(Duration) -> BoxFuture<'static, ()>;
 /// The timer for handlers.
 pub const TOKIO_TIMER: Timer = |time| Box::pin(tokio::time::sleep(time));
 
-/// What a person wants for a dead record.
+/// The user's decision about a dead record.
 #[derive(Clone, Copy)]
 pub enum Decision {
-    /// It becomes ready again.
+    /// The record becomes ready again.
     Redrive(Gone),
-    /// It is given up.
+    /// The record is given up.
     Discard,
 }
 
 /// What a redrive does with a record that its topic does not have any more.
 #[derive(Clone, Copy)]
 pub enum Gone {
-    /// It fails.
+    /// The redrive fails.
     Stop,
-    /// It appends the dead letter to the topic.
+    /// The redrive appends the dead letter to the topic.
     Copy,
-    /// It gives the record up.
+    /// The redrive gives the record up.
     Skip,
 }
 
@@ -72,7 +73,7 @@ pub enum Outcome {
     Done,
     /// The record was not dead any more.
     Unchanged,
-    /// The record was given up, because it is gone in this way.
+    /// The record was given up, because its topic does not have it any more. The text says why.
     Skipped(String),
 }
 
@@ -81,17 +82,17 @@ pub enum Outcome {
 pub struct Letter {
     /// The topic of the record.
     pub topic: String,
-    /// Its partition.
+    /// The record's partition.
     pub partition: u32,
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
-    /// How often workers have got it.
+    /// How often workers have got the record.
     pub deliveries: u32,
-    /// Why it is dead.
+    /// Why the record is dead.
     pub reason: String,
-    /// When it was stored, in Unix milliseconds.
+    /// When the dead letter was stored, in Unix milliseconds.
     pub died_ms: i64,
-    /// Its topic was deleted, so its offset may be that of another record now.
+    /// The record's topic was deleted, so its offset may be that of another record now.
     #[serde(skip)]
     pub is_orphan: bool,
     /// The dead letter itself.
@@ -117,7 +118,7 @@ impl Letter {
     }
 }
 
-/// The letters that were there when this was opened, one partition after the other.
+/// The dead letters that existed when this reader was opened, one partition after the other.
 pub struct Letters<'a> {
     client: &'a Client,
     group: &'a str,
@@ -128,14 +129,14 @@ pub struct Letters<'a> {
     left: BTreeMap<u32, (i64, i64)>,
     reading: Option<(Consumer, i64)>,
     read: std::vec::IntoIter<ConsumedRecord>,
-    /// By partition: the offset after the last letter that is decided, if that is not stored yet.
+    /// By partition: the offset after the last dead letter that is decided, if that is not stored yet.
     decided: BTreeMap<u32, i64>,
-    /// The ids of the present topics that letters have named, also those from before a restore.
+    /// The ids of the present topics that dead letters have named, also those from before a restore.
     topic_ids: BTreeMap<String, Vec<String>>,
 }
 
 impl<'a> Letters<'a> {
-    /// With `all`, also the letters that are decided.
+    /// With `all`, also the dead letters that are decided.
     pub async fn open(
         client: &'a Client,
         group: &'a str,
@@ -173,7 +174,7 @@ impl<'a> Letters<'a> {
         Ok(Letters { client, group, timer, topic, left, reading: None, read, decided, topic_ids })
     }
 
-    /// The next letter. Its copy keeps a whole batch in memory.
+    /// The next dead letter. Its copy keeps a whole batch in memory.
     pub async fn next(&mut self) -> Result<Option<Letter>, Problem> {
         loop {
             if let Some(letter) = self.read.find_map(|record| Letter::of(record, self.group)) {
@@ -239,8 +240,8 @@ impl<'a> Letters<'a> {
             .map_err(worded)
     }
 
-    /// Decides about the next `count` letters, and stores that, also after an error. For each record it calls
-    /// `before`, which may end the work, and `after`.
+    /// Decides about the next `count` dead letters, and stores that, also after an error. For each record it
+    /// calls `before`, which may end the work, and `after`.
     pub async fn decide<E: From<Problem>>(
         &mut self,
         count: usize,
@@ -252,7 +253,8 @@ impl<'a> Letters<'a> {
             let (mut seen, mut stored_at) = (BTreeSet::new(), now());
             for _ in 0..count {
                 let Some(letter) = self.next().await? else { break };
-                // A record can have several letters, and a worker may be done with it before the next one.
+                // A record can have several dead letters, and a worker may be done with it before the next
+                // one.
                 if seen.insert((letter.topic.clone(), letter.is_orphan, letter.partition, letter.offset)) {
                     before()?;
                     let record = (letter.topic.as_str(), letter.partition, letter.offset);
@@ -275,7 +277,8 @@ impl<'a> Letters<'a> {
     }
 }
 
-/// For handlers: decides about the first `count` undecided letters. Returns how many records were changed.
+/// For handlers: decides about the first `count` undecided dead letters. Returns how many records were
+/// changed.
 pub async fn decide_first(
     client: &Client,
     group: &str,
@@ -290,7 +293,8 @@ pub async fn decide_first(
 }
 
 impl Decision {
-    /// Does this to one record: its topic, partition and offset. Its letter, if it has one, stays undecided.
+    /// Applies the decision to one record: its topic, partition and offset. Its dead letter, if it has one,
+    /// stays undecided.
     pub async fn apply(
         self,
         client: &Client,
@@ -313,7 +317,7 @@ async fn discard(
 ) -> Result<Outcome, Problem> {
     let is_done = letter.is_some_and(|letter| letter.is_orphan)
         || client.admin().discard(group, topic, &[(partition, offset)]).await.map_err(worded)?.is_empty();
-    // A record with a letter may have been redriven since.
+    // A record with a dead letter may have been redriven since.
     match letter {
         _ if is_done => Ok(Outcome::Done),
         Some(_) => Ok(Outcome::Unchanged),
@@ -379,7 +383,7 @@ async fn redrive(
     }
 }
 
-/// The problem with all words of the error, because the command line prints them.
+/// Converts an error and keeps its whole message, because the command line prints that.
 fn worded(error: impl Display + Into<Problem>) -> Problem {
     Problem { reason: error.to_string(), ..error.into() }
 }

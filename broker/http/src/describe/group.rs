@@ -29,11 +29,11 @@ pub struct PartitionLine {
     pub partition: u32,
     /// The next offset to read, if one is committed.
     pub committed: Option<i64>,
-    /// Without a leader, this and the lag are not known.
+    /// The high watermark. Without a leader, it and the lag are not known.
     pub end: Option<i64>,
     /// How many records are left.
     pub lag: Option<i64>,
-    /// The member that reads it: its client and its address.
+    /// The member that reads the partition: its client and its address.
     pub member: Option<String>,
     /// Why the end is not known.
     #[serde(skip)]
@@ -49,7 +49,7 @@ pub struct Description {
     pub partitions: Vec<PartitionLine>,
 }
 
-/// Consumer groups and queues have their names in common.
+/// Consumer groups and queues share one namespace.
 #[derive(Serialize)]
 #[serde(untagged)]
 pub enum Described {
@@ -126,7 +126,7 @@ pub async fn describe_consumers(
 /// The start offset and the high watermark of a partition, or why they are not known.
 pub type Ends = Result<(i64, i64), String>;
 
-/// The ends of these partitions. Those of deleted topics are left out.
+/// The ends of these partitions. Partitions of deleted topics are left out.
 pub async fn find_ends(
     admin: &Admin,
     mut wanted: BTreeSet<Partition>,
@@ -134,8 +134,8 @@ pub async fn find_ends(
 ) -> Result<BTreeMap<Partition, Ends>, AdminError> {
     let (mut found, mut counts) = (BTreeMap::new(), BTreeMap::<String, usize>::new());
     wanted.iter().for_each(|(topic, _)| *counts.entry(topic.clone()).or_default() += 1);
-    // A large topic takes one request for each node. What that leaves open is asked for below, with its
-    // error.
+    // A large topic takes one request for each node. The remaining partitions are asked for below, which also
+    // gives their errors.
     for (name, _) in counts.into_iter().filter(|(_, count)| *count > ASKED_AT_ONCE) {
         for line in topic::describe(admin, &name).await.map_or(Vec::new(), |topic| topic.partitions) {
             if let Some(ends) = line.start_offset.zip(line.end_offset) {
@@ -154,7 +154,7 @@ pub async fn find_ends(
             Ok(ends) => Ok((ends.start_offset, ends.high_watermark)),
             // The topic was deleted just now, and its offsets go with it.
             Err(error) if lacks_topic(&error) => continue,
-            // The other partitions are still of interest. Elections had their time.
+            // The other partitions are still of interest. They do not wait for an election again.
             Err(error) if error.is_retryable() => {
                 has_waited.store(true, Ordering::Relaxed);
                 Err(error.to_string())

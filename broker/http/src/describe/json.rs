@@ -154,7 +154,7 @@ pub(crate) fn write_object(out: &mut impl Write, record: &ConsumedRecord) -> io:
 ///
 /// # Errors A description of the problem.
 pub fn read(line: &[u8], on_timestamp: fn(i64)) -> Result<Record, String> {
-    // An array with the fields in their order would do as well for the library.
+    // An array with the fields in their order would be accepted by serde too.
     if line.trim_ascii_start().first() != Some(&b'{') {
         return Err("want an object, such as {\"value\":\"x\"}".to_owned());
     }

@@ -29,7 +29,7 @@ pub enum Place {
 }
 
 impl Place {
-    /// The offsets that this means in these partitions now, in their order.
+    /// The offsets that this place means in these partitions now, in their order.
     pub async fn find_all(
         self,
         admin: &Admin,
@@ -42,7 +42,8 @@ impl Place {
         stream::iter(partitions).map(find).buffered(ASKED_AT_ONCE).try_collect().await
     }
 
-    /// The offset that this means in a partition now. If the partition has no leader, waits for `patience`.
+    /// The offset that this place means in a partition now. If the partition has no leader, waits for
+    /// `patience`.
     async fn find(
         self,
         admin: &Admin,

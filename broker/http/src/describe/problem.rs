@@ -1,4 +1,4 @@
-//! The errors of the API, and how those of the client library become them.
+//! The errors of the API, and the conversions from the errors of the client library.
 
 use std::fmt::Display;
 
@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 pub struct Problem {
     /// The status of the reply.
     pub status: StatusCode,
-    /// For programs. It does not change between versions.
+    /// The code for programs. It does not change between versions.
     pub code: &'static str,
-    /// For people.
+    /// The message for people.
     pub reason: String,
 }
 

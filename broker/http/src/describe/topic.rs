@@ -39,7 +39,8 @@ pub struct Description {
 #[derive(Serialize)]
 pub struct PartitionLine {
     pub partition: u32,
-    /// The node that leads it, and the shard on that node. Without a leader, the offsets are not known.
+    /// The node that leads the partition, and the shard on that node. Without a leader, the offsets are not
+    /// known.
     pub leader: Option<u32>,
     pub shard: u32,
     pub leader_epoch: i32,
@@ -51,7 +52,7 @@ pub struct PartitionLine {
     pub size_bytes: Option<u64>,
     /// How many records the slowest running replica lacks.
     pub lag: Option<i64>,
-    /// The partition is damaged and refuses records.
+    /// The partition is corrupt and refuses records.
     pub quarantined: bool,
 }
 

@@ -24,8 +24,8 @@ pub struct Decoded {
 
 type Found = Result<Arc<Version>, Refusal>;
 
-/// What was found out in the last moment. A search decodes millions of records, and must not ask a core or
-/// the leader of `_schemas` for each.
+/// A short-lived cache of schemas and permissions. A search decodes millions of records, and must not ask a
+/// core or the leader of `_schemas` for each.
 #[derive(Default)]
 pub struct Decoder(Mutex<Recent>);
 

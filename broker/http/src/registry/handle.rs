@@ -44,21 +44,21 @@ struct Running {
 pub enum Port {
     /// The paths begin with `/registry`.
     Admin,
-    /// That of `--registry-listen`.
+    /// The port of `--registry-listen`.
     Own,
 }
 
 impl Port {
-    /// Its label in metrics.
+    /// The port's label in metrics.
     pub fn name(self) -> &'static str {
         if self == Port::Admin { "admin" } else { "registry" }
     }
 }
 
-/// What the metrics show.
+/// The registry's figures for the metrics.
 #[derive(Clone, Debug, Default)]
 pub struct Figures {
-    /// With the soft-deleted ones.
+    /// The number of versions, with the soft-deleted ones.
     pub versions: usize,
     /// The records of `_schemas` that could not be read.
     pub skipped: u64,
@@ -104,7 +104,7 @@ impl Registry {
         self.0.is_some()
     }
 
-    /// The way on which cores ask it. `None`: it is off.
+    /// The mailbox through which cores ask the registry. `None`: the registry is off.
     pub fn link(&self) -> Option<RegistryLink> {
         self.0.as_ref().map(|running| running.log.link.clone())
     }
@@ -129,7 +129,7 @@ impl Registry {
         })
     }
 
-    /// Counts a reply for the metrics, also one of the guards.
+    /// Counts a reply for the metrics, also a refusal by the port's checks.
     pub fn count(&self, port: Port, status: StatusCode) {
         if let Some(running) = &self.0 {
             let mut requests = running.requests.lock().unwrap_or_else(PoisonError::into_inner);
@@ -186,7 +186,7 @@ impl Registry {
     }
 }
 
-/// Each question has a task, so that one that waits for the end of `_schemas` delays no other.
+/// Each request has a task, so that one that waits for the end of `_schemas` delays no other.
 async fn answer_cores(log: Arc<Log>, questions: Receiver<Question>) {
     while let Some(Question { subject, ids, answer }) = questions.recv().await {
         let log = Arc::clone(&log);

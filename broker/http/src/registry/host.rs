@@ -1,4 +1,5 @@
-//! What the registry needs of its node. It writes as the node, so no leader checks or records its users.
+//! What the registry needs of its node. The registry writes as the node, so no leader checks or records its
+//! users.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ pub trait Host: Send + Sync {
     /// Waits until the node serves clients, and returns the user that the registry itself is.
     fn own_user(&self) -> Asked<'_, User>;
 
-    /// Whether ACLs count.
+    /// Whether the node enforces ACLs.
     fn has_acls(&self) -> bool;
 
     /// For each subject, whether the caller may read it. A refusal gets no audit record.

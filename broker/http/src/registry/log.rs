@@ -30,7 +30,7 @@ use crate::users::User;
 const CLIENT_ID: &str = "ringlog-registry";
 /// The pause before the topic is looked for again.
 const FOLLOW_AGAIN_AFTER: Duration = Duration::from_millis(250);
-/// A problem that lasts so long gets a line in the log. Shorter ones are usual while a cluster starts.
+/// A problem that lasts this long gets a line in the log. Shorter ones are usual while a cluster starts.
 const WARN_AFTER: Duration = Duration::from_secs(10);
 /// The pause before a change is decided again, if the leader has not answered.
 const APPEND_AGAIN_AFTER: Duration = Duration::from_millis(100);
@@ -53,7 +53,7 @@ pub struct View {
 pub struct Log {
     /// `false` with `--registry read-only`.
     pub is_writable: bool,
-    /// For the cores.
+    /// The link through which the cores ask the registry.
     pub link: RegistryLink,
     client: OnceLock<Client>,
     view: RwLock<View>,
@@ -69,7 +69,7 @@ pub struct Log {
 enum Failure {
     /// Another record has got the offset of one.
     Overtaken,
-    /// The cause may pass.
+    /// A temporary error.
     Passing(String),
     Lasting(Refusal),
 }
@@ -176,7 +176,7 @@ impl Log {
         timeout(REGISTRY_READ_WITHIN, reading).await.unwrap_or_else(late)
     }
 
-    /// Those of the ids that no version of the subject has. Soft-deleted versions count, because consumers
+    /// The ids among `ids` that no version of the subject has. Soft-deleted versions count, because consumers
     /// can decode their records.
     pub async fn unknown_ids(self: &Arc<Self>, subject: &str, mut ids: Vec<u32>) -> Answer {
         let mut any_is_unknown = || {

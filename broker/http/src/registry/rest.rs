@@ -200,8 +200,8 @@ impl Call {
             .map_err(|why| Code(400).because(format!("the body is no JSON object: {why}")))
     }
 
-    /// The schema of the body. Its user must be able to read what it refers to, because errors show parts of
-    /// that, and a reference would make it readable.
+    /// The schema in the body. The user must be allowed to read the schemas that it refers to, because errors
+    /// show parts of them, and a reference would make them readable.
     async fn proposal(&self) -> Result<Proposal, Refusal> {
         let mut proposal = Proposal::new(self.fields()?, self.has("normalize"))?;
         for reference in &mut proposal.content.references {

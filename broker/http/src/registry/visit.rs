@@ -36,7 +36,7 @@ impl Visit {
         checked.ok_or_else(stopping)?.map_err(|why| Code::NOT_AUTHORIZED.because(why))
     }
 
-    /// Those of the items whose subjects the user may read.
+    /// The items whose subjects the user may read.
     pub async fn readable<T>(
         &self,
         mut items: Vec<T>,
@@ -69,7 +69,7 @@ impl Visit {
         Ok(false)
     }
 
-    /// Answers a question with all changes that any node has made.
+    /// Calls `ask` with a state that has all changes that any node has made.
     pub async fn current<T>(&self, ask: impl FnOnce(&State) -> Result<T, Refusal>) -> Result<T, Refusal> {
         self.log.catch_up().await?;
         ask(&self.log.view().state)

@@ -13,7 +13,7 @@ use super::session::{FetchSession, Wanted};
 use crate::brokers::id_of;
 use crate::errors::number;
 
-/// Memory for so many partitions, and as many batches, stays after a fetch.
+/// Memory for this many partitions, and as many batches, stays after a fetch.
 const KEPT: usize = 4096;
 /// Longer parts of a reply get memory of their own, because the outbox keeps that for small frames.
 const SMALL_BYTES: usize = 4096;
@@ -29,20 +29,20 @@ pub struct Found {
     high_watermark: i64,
     /// The offset after the last record whose transaction is decided.
     last_stable_offset: i64,
-    /// The one of these two that is the end for the client.
+    /// The end for the client: the high watermark or the last stable offset.
     pub end: i64,
     /// For a client that wants only committed records: the aborted transactions with records in the batches,
     /// their producers and first offsets.
     aborted: Option<Vec<(i64, i64)>>,
     /// There are more batches than the client gets.
     pub has_more: bool,
-    /// Its batches are on their way from the object store.
+    /// The partition's batches are on their way from the object store.
     pub is_loading: bool,
     /// The client is to read at this follower, so there are no batches.
     pub nearer: Option<u32>,
     /// Why there are no batches.
     pub error: Option<Code>,
-    /// The size of its batches in the reply.
+    /// The size of the partition's batches in the reply.
     pub bytes: usize,
     batches: usize,
     is_in_reply: bool,

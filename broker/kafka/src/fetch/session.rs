@@ -17,7 +17,7 @@ use ringlog_protocol::TopicName;
 
 /// The epoch of a request that begins a session. One outside of a session has a negative epoch.
 const BEGINS: i32 = 0;
-/// Without a session, memory for so many partitions stays after a fetch.
+/// Without a session, memory for this many partitions stays after a fetch.
 const KEPT: usize = 256;
 
 /// A partition that a client reads.
@@ -25,7 +25,7 @@ const KEPT: usize = 256;
 pub struct Wanted {
     name: Rc<str>,
     id: Uuid,
-    /// Its number.
+    /// The partition's number.
     pub partition: i32,
     /// The first wanted offset.
     pub offset: i64,
@@ -67,23 +67,23 @@ pub struct SessionBudget {
 pub struct FetchSession {
     /// The rack in the last request. Usually empty.
     pub rack: String,
-    /// Its number; 0: there is none.
+    /// The session's number; 0: there is none.
     id: i32,
     /// The epoch of the next request.
     epoch: i32,
     partitions: Vec<Wanted>,
-    /// Their places, in the order of their turns.
+    /// The indexes of the partitions, in the order in which they are read.
     order: Vec<usize>,
     next_turn: u64,
     is_incremental: bool,
-    /// Such topics do not exist, and long names would need much memory.
+    /// The request names topics that cannot exist. Their names may be long, and would need much memory.
     has_invalid_names: bool,
     /// The core's budget, and the part of it that this session has.
     counted: Option<(Rc<Cell<usize>>, usize)>,
 }
 
 impl FetchSession {
-    /// Its number; 0: there is none.
+    /// The session's number; 0: there is none.
     pub fn id(&self) -> i32 {
         self.id
     }

@@ -1,4 +1,4 @@
-//! DescribeAcls, CreateAcls and DeleteAcls: the access rules. They run on the controller's core.
+//! DescribeAcls, CreateAcls and DeleteAcls: the ACLs. They run on the controller's core.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,11 +26,11 @@ use crate::errors::{Refusal, invalid, refusal, refused};
 const UNKNOWN: i8 = 0;
 /// In a filter: any value.
 const ANY: i8 = 1;
-/// As the pattern of a filter: all rules that are about a resource with this name.
+/// As the pattern of a filter: all ACLs that are about a resource with this name.
 const MATCH: i8 = 2;
 
-/// Without logins, the error is that of a Kafka without an authorizer. Tools know it, and go on without
-/// rules.
+/// Without authentication, the error is that of a Kafka without an authorizer. Tools know it, and go on
+/// without ACLs.
 fn check<A: Action>(call: &Call) -> Result<Allowed<A>, Refusal> {
     if !call.shard().security().is_enforced() {
         return Err(Refusal::new(Code::SecurityDisabled, "No Authorizer is configured."));
@@ -63,7 +63,7 @@ fn matches(filter: &DeleteAclsFilter, rule: &Rule) -> bool {
         && is(filter.permission_type, rule.permission as i8)
 }
 
-/// Lists the rules that match a filter.
+/// Lists the ACLs that match a filter.
 pub async fn describe(call: &Call, asked: DescribeAclsRequest) -> DescribeAclsResponse {
     let allowed = match check(call) {
         Ok(allowed) => allowed,
@@ -112,7 +112,7 @@ fn rule_of(asked: &AclCreation) -> Option<Rule> {
     })
 }
 
-/// Adds the valid rules.
+/// Adds the valid ACLs.
 pub async fn create(call: &Call, asked: CreateAclsRequest) -> CreateAclsResponse {
     let allowed = check::<to::ChangeUsersAndAcls>(call);
     let plan = |asked| {
@@ -130,7 +130,7 @@ pub async fn create(call: &Call, asked: CreateAclsRequest) -> CreateAclsResponse
     CreateAclsResponse::default().with_results(results.collect())
 }
 
-/// Removes the rules that match any filter.
+/// Removes the ACLs that match any filter.
 pub async fn delete(call: &Call, asked: DeleteAclsRequest) -> DeleteAclsResponse {
     catch_up(call.shard()).await;
     let (access, mut done) = match check(call) {

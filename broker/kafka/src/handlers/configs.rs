@@ -149,7 +149,8 @@ fn advertised_listeners(shard: &Shard) -> String {
     Vec::from_iter(shard.security().node().config.all_listeners().into_iter().filter_map(describe)).join(",")
 }
 
-/// What tools look for: whether topics can be created and deleted, and how new ones are.
+/// The settings that tools look for: whether topics can be created and deleted, and the defaults of new
+/// topics.
 fn settings_of_broker(core: &Core) -> Vec<Described> {
     let setting = |key, value: String| Described { key, value, is_set: false };
     let of_topics = describe_settings(&BTreeMap::new());
@@ -242,7 +243,7 @@ pub async fn alter(call: &Call, asked: IncrementalAlterConfigsRequest) -> Increm
 
 type AllowedTopic = Allowed<to::AlterTopicConfigs, Arc<Topic>>;
 
-/// Whose settings change.
+/// The resource whose settings change.
 enum Target {
     Topic(AllowedTopic),
     Group(String),

@@ -47,15 +47,15 @@ struct Fetching {
     /// The fewest and the most bytes of the reply.
     least: usize,
     most: usize,
-    /// Then the reply may have fewer.
+    /// After this time, the reply may have fewer bytes than the minimum.
     until: Instant,
-    /// Only up to the first open transaction.
+    /// The client reads only up to the first open transaction.
     is_committed: bool,
     /// The client may read at a follower.
     has_rack: bool,
 }
 
-/// What has come of one reading.
+/// The result of one round of reads.
 enum Outcome {
     /// The reply is in the outbox.
     Sent,

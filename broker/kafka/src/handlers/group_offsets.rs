@@ -47,7 +47,7 @@ macro_rules! read_offsets {
     }};
 }
 
-/// The error of a partition. A missing right comes first, as in Kafka: trying again would not help.
+/// The error of a partition. A missing permission comes first, as in Kafka: trying again would not help.
 fn error_of(whole: Option<Code>, own: Option<Code>) -> Option<Code> {
     match (whole, own) {
         (Some(Code::GroupAuthorizationFailed | Code::TransactionalIdAuthorizationFailed), _) => whole,

@@ -15,10 +15,10 @@ use ringlog_reactor::fs;
 
 use crate::client::Call;
 
-/// For so many topics the other cores are asked together, so that they wake up once for all.
+/// The other cores are asked about this many topics together, so that they wake up once for all of them.
 const ASKED_AT_ONCE: usize = 64;
 
-/// Describes the data folder. A node has one.
+/// Describes the data directory. A node has one.
 pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let allowed = match call.check(()) {
         Ok(allowed) => allowed,
@@ -53,7 +53,7 @@ pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDi
             topics.push(DescribeLogDirsTopic::default().with_name(name).with_partitions(partitions));
         }
     }
-    // Tools show it to people who do not know where the broker was started.
+    // Tools show the path to people who do not know where the broker was started.
     let folder = std::path::absolute(&call.core.data_dir).unwrap_or_else(|_| call.core.data_dir.clone());
     let mut result =
         DescribeLogDirsResult::default().with_log_dir(text(&folder.to_string_lossy())).with_topics(topics);

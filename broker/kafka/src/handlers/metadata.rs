@@ -87,7 +87,7 @@ pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
         .with_cluster_authorized_operations(on_cluster)
 }
 
-/// A leader may lack the client's listener, as while a rolling restart adds that.
+/// A leader may lack the client's listener, for example while a rolling restart adds that listener.
 fn hide_unreachable(partition: &mut MetadataResponsePartition, brokers: &Brokers, version: i16) {
     if u32::try_from(*partition.leader_id).is_ok_and(|leader| !brokers.has(leader)) {
         let code = if version >= 6 { Code::ListenerNotFound } else { Code::LeaderNotAvailable };

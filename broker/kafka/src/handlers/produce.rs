@@ -137,7 +137,8 @@ fn transaction_of(call: &Call, asked: &ProduceRequest) -> Result<Option<Transact
     Ok(id.map(|id| TransactionOf::new(id, call.version >= ADDS_PARTITIONS)))
 }
 
-/// With logins, the records of a transaction need its id. Otherwise they would skip the check of that right.
+/// With authentication, the records of a transaction need its id. Otherwise they would skip the check of that
+/// permission.
 pub fn needs_id<'a>(shard: &Shard, mut batches: impl Iterator<Item = &'a [u8]>) -> bool {
     shard.security().is_enforced()
         && batches.any(|batch| BatchHeader::parse(batch).is_ok_and(|header| header.is_transactional()))

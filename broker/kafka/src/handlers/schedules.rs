@@ -22,7 +22,7 @@ use crate::client::Call;
 use crate::errors::{code_of, for_readers};
 use crate::leader_epoch::check_epoch;
 
-/// A question with its place in the request, and its partition.
+/// A request for one schedule, with its index and its partition.
 type Located = (usize, Allowed<to::Consume, PartitionId>, Question);
 
 /// The field of the reply for that of a request. An invalid one gets a single error.
@@ -38,7 +38,7 @@ pub async fn answer(call: &Call, field: Bytes) -> Bytes {
             Err(code) => answers[at] = Err(code.code()),
         }
     }
-    // The cores read in turn, because they share the limit. The first question is served first, so a mirror
+    // The cores read in turn, because they share the limit. The first request is served first, so a mirror
     // that changes the order leaves no partition out.
     let mut by_core = Vec::from_iter(by_core);
     by_core.sort_cold_by_key(|(_, located)| located[0].0);
@@ -54,7 +54,8 @@ pub async fn answer(call: &Call, field: Bytes) -> Bytes {
     encode_answers(&answers)
 }
 
-/// Answers questions about partitions of this core. `bytes` counts the batches of the whole reply.
+/// Answers the requests for the schedules of partitions of this core. `bytes` counts the batches of the whole
+/// reply.
 async fn read_here(queues: Rc<Queues>, all: Vec<Located>, mut bytes: usize) -> (Vec<(usize, Answer)>, usize) {
     let mut answers = Vec::new();
     for (at, id, question) in all {

@@ -71,7 +71,7 @@ pub async fn answer(client: &Client, call: Call, request: Request) -> Result<Rep
     Ok(Reply::Sent)
 }
 
-/// An error for the reply. It is counted.
+/// Converts an error for the reply, and counts it in the metrics.
 fn as_error<'a>(call: &Call, refusal: Option<&'a Refusal>) -> Error<'a> {
     refusal.map_or((0, None), |Refusal { code, message }| {
         call.shard().meters().failed(call.kind, code);

@@ -34,14 +34,14 @@ pub type Assignment = Vec<(u64, Vec<i32>)>;
 
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// The group's epoch when its assignment was last changed.
+    /// The group's epoch when the member's assignment was last changed.
     pub epoch: i32,
     pub client: String,
     pub host: String,
     pub rack: Option<String>,
     pub topics: BTreeSet<String>,
     pub assignment: Assignment,
-    /// Then it has timed out.
+    /// After this time, the member has timed out.
     pub until: Instant,
 }
 

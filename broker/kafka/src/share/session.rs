@@ -19,9 +19,9 @@ pub const CLOSE: i32 = -1;
 pub struct ShareSession {
     id: String,
     pub member: Member,
-    /// That of the next request.
+    /// The epoch of the next request.
     pub epoch: i32,
-    /// Each fetch reads from these.
+    /// Each fetch reads from these partitions.
     pub partitions: BTreeSet<Partition>,
     /// By core.
     links: BTreeMap<u32, Link>,
@@ -67,7 +67,7 @@ impl ShareSession {
         Ok(session)
     }
 
-    /// The link to its workers on a core.
+    /// The link to the session's workers on a core.
     pub async fn link(&mut self, shard: &Shard, core: u32) -> &Link {
         match self.links.entry(core) {
             Entry::Occupied(link) => link.into_mut(),
@@ -75,7 +75,7 @@ impl ShareSession {
         }
     }
 
-    /// Releases its records, and waits for that.
+    /// Releases the session's records, and waits for that.
     pub async fn close(self) {
         for link in self.links.into_values() {
             link.close().await;

@@ -30,7 +30,7 @@ use crate::errors::{Refusal, for_readers, refusal};
 /// A partition that the client may read.
 pub type Readable = Allowed<to::Consume, PartitionId>;
 
-/// Who the workers are.
+/// The member for which the workers run.
 #[derive(Clone)]
 pub struct Member {
     pub caller: Arc<Caller>,
@@ -95,7 +95,8 @@ impl Link {
 struct Workers {
     queues: Rc<Queues>,
     member: Member,
-    /// Also those of partitions that the session has forgotten, because the client may still settle there.
+    /// Includes the workers of partitions that the session has forgotten, because the client may still settle
+    /// there.
     all: BTreeMap<PartitionId, Worker>,
     /// The partitions that had no error in the last `Take`.
     watched: Vec<PartitionId>,

@@ -15,8 +15,8 @@ use super::values::Settings;
 use crate::cli::failure::Failure;
 use crate::cli::misspelled;
 
-/// So many requests are sent before their replies are awaited. A broker refuses more than 64 waiting changes,
-/// and other clients need some of those.
+/// This many requests are sent before their replies are awaited. A broker refuses more than 64 waiting
+/// changes, and other clients need some of those.
 pub const REQUESTS_TOGETHER: usize = 16;
 
 /// What the user may see of a cluster.
@@ -40,7 +40,7 @@ impl Present {
 
 pub struct PresentTopic {
     pub partitions: u32,
-    /// Of its first partition.
+    /// The number of replicas of the topic's first partition.
     pub replicas: u32,
     pub settings: Settings,
     /// A client of a gateway has declared it as a queue. So it is not exported, and not deleted.

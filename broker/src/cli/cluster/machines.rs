@@ -21,7 +21,7 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// Their name for people, and their numbers.
+    /// The name of the chosen nodes for messages, and their numbers.
     pub fn find(&self, admin: &Admin) -> Result<(String, Vec<u32>), Failure> {
         let (kind, wanted, places) = match (self.node, &self.machine, &self.rack) {
             (Some(node), ..) => return Ok((format!("node {node}"), vec![node])),

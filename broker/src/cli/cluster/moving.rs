@@ -227,7 +227,7 @@ struct Waiting {
     most: u32,
     /// How many partitions were left at the last look, and since when.
     left: (u32, Instant),
-    /// The words that were printed last, and which nodes ran then.
+    /// The message that was printed last, and which nodes ran then.
     said: (String, Vec<bool>),
 }
 

@@ -41,7 +41,7 @@ struct Move {
     partition: u32,
     adding: Vec<u32>,
     removing: Vec<u32>,
-    /// Of all new replicas together. `None`: its leader has not answered.
+    /// The bytes of all new replicas together. `None`: the partition's leader has not answered.
     bytes: Option<u64>,
     bytes_left: Option<u64>,
     obstacle: Option<String>,
@@ -121,7 +121,7 @@ fn look(admin: &Admin, moves: &[PartitionMove]) -> Vec<Move> {
     moves.iter().map(measure).collect()
 }
 
-/// What a copy that ends at this offset lacks, by the mean size of the records.
+/// The bytes that a copy with this end offset lacks, estimated from the mean size of the records.
 fn lacking_bytes(whole: &ReplicaState, end: i64) -> u64 {
     let offsets = whole.end_offset - whole.start_offset;
     (whole.bytes as f64 * (whole.end_offset - end).clamp(0, offsets) as f64 / offsets.max(1) as f64) as u64

@@ -11,7 +11,7 @@ use super::super::failure::Failure;
 use super::super::output::{Output, column_width, joined};
 use super::machines::Nodes;
 
-/// So many partitions that need a node are named.
+/// At most this many partitions that need a node are named.
 const EXAMPLES: usize = 10;
 
 #[derive(Serialize)]

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::super::failure::Failure;
 use super::super::output::{Output, counted};
 
-/// So many different troubles of partitions are printed.
+/// At most this many different errors of partitions are printed.
 const MOST_TROUBLES: usize = 20;
 
 /// Prints one mirror, or all. Fails if one of them has a problem.
@@ -74,7 +74,7 @@ fn write(mirror: &MirrorState, output: &mut Output) -> Result<(), Failure> {
     output.print(|out| notes.iter().try_for_each(|note| writeln!(out, "{}", one_line(note))))
 }
 
-/// Those of the mirror, and those of its partitions. Many partitions often have the same one.
+/// The problems of the mirror, and the errors of its partitions. Many partitions often have the same one.
 fn problems(mirror: &MirrorState) -> Vec<String> {
     let mut troubles = BTreeMap::<&str, (String, usize)>::new();
     for topic in &mirror.topics {

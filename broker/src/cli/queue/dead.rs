@@ -179,7 +179,7 @@ fn timer(time: Duration) -> BoxFuture<'static, ()> {
 fn list(mut letters: Letters<'_>, count: Option<usize>, json: bool) -> Result<(), Failure> {
     let all = std::iter::from_fn(|| block_on(letters.next()).transpose()).take(count.unwrap_or(usize::MAX));
     let without_copy = |mut letter: Letter| {
-        // Each of them would keep its whole batch in memory.
+        // Each of these fields would keep its whole batch in memory.
         (letter.copy.key, letter.copy.value, letter.copy.headers) = Default::default();
         letter
     };

@@ -32,7 +32,7 @@ struct Jobs<'a> {
     queue: Queue,
     stop: &'a Stop,
     left: u64,
-    /// It has said what `--until-end` waits for.
+    /// The worker has said what `--until-end` waits for.
     has_warned: Cell<bool>,
 }
 

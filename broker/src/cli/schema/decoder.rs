@@ -15,7 +15,7 @@ use super::remote::{DEFAULT_URL, Refused, Remote, URL_VARIABLE, path_of};
 use crate::cli::failure::Failure;
 use crate::cli::format::{Format, Piece};
 
-/// So many ids are remembered. Any value that begins with a zero looks like one with an id.
+/// At most this many ids are remembered. Any value that begins with a zero looks like one with an id.
 const KEPT_IDS: usize = 10_000;
 
 #[derive(Args)]
@@ -75,7 +75,7 @@ impl Decoder {
     fn schema(&mut self, id: u32) -> Result<&Result<Schema, String>, Failure> {
         if !self.schemas.contains_key(&id) {
             let schema = match self.fetch(id) {
-                // These are about one id. A failed login (401) is about all of them.
+                // These errors are about one id. A failed login (401) is about all ids.
                 Err(Refused { status: Some(403 | 404), why }) => Err(why),
                 fetched => fetched?,
             };

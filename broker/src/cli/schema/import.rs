@@ -78,7 +78,7 @@ pub fn run(
     }
     let mut failures = 0;
     let mut send = |what: String, method, path: String, body| match new.send::<Value>(method, &path, body) {
-        // These are about one item. After any other error, the next request would fail too.
+        // These errors are about one item. After any other error, the next request would fail too.
         Err(Refused { status: Some(404 | 409 | 413 | 422), why }) => {
             say!("ringlog: cannot {what}: {why}");
             failures += 1;

@@ -134,7 +134,7 @@ impl Table {
         }
     }
 
-    /// Those with names, and those with figures.
+    /// The columns with names, and the columns with figures.
     fn columns(&self) -> (&'static [Column], &'static [Column]) {
         let all = columns(self.view);
         all.split_at(all.iter().take_while(|column| column.2 == Name).count())

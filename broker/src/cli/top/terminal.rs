@@ -56,7 +56,7 @@ impl Terminal {
         Stdout::open()?.write_all(ENTER).map(|()| terminal)
     }
 
-    /// Its columns and rows.
+    /// The columns and rows of the terminal.
     pub fn size(&self) -> (usize, usize) {
         let known = tcgetwinsize(io::stdout()).ok().filter(|size| size.ws_col > 0 && size.ws_row > 0);
         known.map_or((80, 24), |size| (size.ws_col.into(), size.ws_row.into()))

@@ -26,8 +26,8 @@ fn time_cell(entry: &AuditEntry) -> Cell {
     Cell::text(words::clock(time_ms)).look(Look::Mono).link(record_path(AUDIT_TOPIC, partition, offset))
 }
 
-/// The last records of each partition, but none before its offset in `next`, which then moves to its end.
-/// `None`: there is no audit topic.
+/// Reads the last records of each partition, but none before its offset in `next`. Then sets that offset to
+/// the partition's end. `None`: there is no audit topic.
 async fn read(
     visit: &Visit,
     last: u64,

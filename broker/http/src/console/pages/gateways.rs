@@ -11,7 +11,7 @@ use crate::console::visit::Visit;
 use crate::console::words::{self, counted, topic_path};
 use crate::describe::problem::Problem;
 
-/// So many filters of a session are shown.
+/// At most this many filters of a session are shown.
 const MOST_FILTERS: usize = 5;
 const WITH_AMQP: &str = "ringlog serve --amqp-listen 127.0.0.1:5672";
 

@@ -13,7 +13,7 @@ pub fn kind_cell(is_queue: bool) -> Cell {
     Cell::text(if is_queue { "queue" } else { "consumers" }).look(Look::Dim)
 }
 
-/// How it is doing, and its lag as a time and in records.
+/// The progress of a group or queue, and its lag as a time and in records.
 pub fn lag_cells(reader: Option<&Reader>) -> [Cell; 3] {
     let (lag, state) = (reader.and_then(|reader| reader.lag), reader.map(progress));
     let uncommitted = reader.map(|reader| reader.uncommitted).filter(|records| *records > 0);

@@ -9,10 +9,10 @@ use crate::console::view::Block;
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, counted, topic_path};
 
-/// So many topics of a mirror are shown, the worst ones first.
+/// At most this many topics of a mirror are shown, the worst ones first.
 const MOST_TOPICS: usize = 50;
 
-/// The problems and a table for each mirror. Without any, the nodes are not asked.
+/// The problems and a table for each mirror. Without mirrors, the nodes are not asked.
 pub async fn blocks(visit: &Visit) -> Vec<Block> {
     if visit.survey.figures.values().all(|node| node.mirrors.is_empty()) {
         return Vec::new();

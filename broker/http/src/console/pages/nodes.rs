@@ -47,7 +47,8 @@ fn drain(node: &NodeStatus) -> Form {
     }
 }
 
-/// With `refusal`, each row has a form, and this may be why it cannot be used.
+/// The table of the nodes. With `Some`, each row has a form, and the inner value is why the user cannot use
+/// it.
 pub fn table(status: &Status, survey: &Survey, refusal: Option<Option<String>>) -> Table {
     let rows = status.nodes.iter().map(|node| {
         let (figures, link) = (survey.figures.get(&node.node), node_link(node.node));

@@ -1,4 +1,5 @@
-//! The first page: the verdict, the traffic, the nodes, what is busy or late, and what has changed.
+//! The first page: the verdict, the traffic, the nodes, the busiest topics, the groups with the most lag, and
+//! recent changes.
 
 use ringlog_reactor::cold::ColdSort;
 

@@ -1,4 +1,5 @@
-//! The records of a topic. The address holds where a search goes on, so the broker keeps nothing.
+//! The records of a topic. The address has the position at which a search continues, so the broker keeps
+//! nothing.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -81,7 +82,7 @@ fn cursor_text(topic_id: u64, offsets: BTreeMap<u32, i64>) -> String {
     Cursor { topic_id, has_all: false, offsets }.to_string()
 }
 
-/// Adds the rows, the progress, and the way to further records.
+/// Adds the rows, the progress, and the link to further records.
 async fn show(visit: &Visit, search: &Search<'_>, found: Found, list: &mut Records) {
     let (name, id) = search.topic;
     let left = search.left.values().map(|offsets| offsets.end - offsets.start).sum::<i64>();
@@ -185,7 +186,7 @@ pub fn cursor(visit: &Visit, name: &str, topic_id: u64) -> Result<Option<BTreeMa
     }
 }
 
-/// What is left to search of these offsets.
+/// The part of these offsets that is not searched yet.
 async fn left(
     visit: &Visit,
     topic: &Description,

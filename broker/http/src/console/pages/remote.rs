@@ -12,9 +12,9 @@ use crate::console::view::Block;
 use crate::console::visit::{Visit, soon};
 use crate::console::words::{self, counted, topic_path};
 
-/// So many topics are shown, those that need attention first.
+/// At most this many topics are shown, those that need attention first.
 const MOST_TOPICS: usize = 50;
-/// An upload that has been due for so many milliseconds is late.
+/// An upload that has been due for this many milliseconds is late.
 const UPLOAD_LATE_MS: u64 = 60_000;
 
 /// A table of the topics, and the problems. Without a store, the nodes are not asked.

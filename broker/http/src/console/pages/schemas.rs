@@ -103,7 +103,7 @@ pub async fn of_topic(visit: &Visit, topic: &str) -> Result<Vec<Block>, Problem>
     Ok([Block::Table(table)].into_iter().chain(newest.iter().map(|last| Block::Code(code(last)))).collect())
 }
 
-/// A version, with the lines marked that the other one lacks.
+/// The text of a version. The lines that the other version lacks are marked.
 fn beside(version: &Version, other: &Version) -> Block {
     let (own, others) = (code(version), code(other).text());
     let bare = |line: &str| line.trim().trim_end_matches(',').to_owned();

@@ -13,7 +13,7 @@ use crate::describe::problem::Problem;
 use crate::describe::topic::{Description, PartitionLine, describe};
 use crate::figures::Subject;
 
-/// A grid has at most so many partitions.
+/// A grid has at most this many partitions.
 const MOST_SQUARES: usize = 1_024;
 
 pub async fn page(visit: &Visit) -> Result<Page, Problem> {

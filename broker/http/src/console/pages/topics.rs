@@ -17,7 +17,7 @@ use crate::console::words::{self, counted, topic_path};
 use crate::describe::problem::Problem;
 use crate::figures::Subject;
 
-/// While replicas are not in sync, so many topics are asked whether they have one.
+/// While replicas are out of sync, at most this many topics are checked for such a replica.
 const MOST_ASKED: usize = 500;
 
 pub async fn page(visit: &Visit) -> Result<Page, Problem> {
@@ -67,7 +67,7 @@ fn last_write(seconds: f64) -> String {
     if seconds < 1.0 { "now".to_owned() } else { format!("{} ago", words::time(seconds.round())) }
 }
 
-/// The bytes that each topic gets, with a small chart for those that have had records.
+/// The incoming bytes of each topic, with a small chart for those that have had records.
 pub async fn rates_in(visit: &Visit, names: &[String]) -> Vec<Cell> {
     let now = Vec::from_iter(names.iter().map(|name| visit.survey.topic(name)));
     let mut cells = Vec::from_iter(
