@@ -31,7 +31,7 @@ use ringlog_reactor::marks::mutant;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::console::Node;
-use super::guards::{self, Hosts, Refusal, Visitor};
+use super::guards::{self, Hosts, PortClient, Refusal};
 use super::inner;
 use super::logins::Logins;
 use super::sessions::Sessions;
@@ -67,7 +67,7 @@ impl Gate {
         &self,
         request: Request<Incoming>,
         hosts: &Hosts,
-        visitor: Visitor,
+        client: PortClient,
         place: &Place,
         registry: Option<Port>,
     ) -> Result<Response<Body>, Problem> {
@@ -76,7 +76,7 @@ impl Gate {
         let console =
             if registry.is_some() && self.stage.registry().is_on() { Console::On } else { self.console };
         let changes = ![Method::GET, Method::HEAD].contains(request.method());
-        let visitor = check_request(request.headers(), hosts, visitor, changes, console)?;
+        let client = check_request(request.headers(), hosts, client, changes, console)?;
         if !request.headers().contains_key(header::AUTHORIZATION)
             && let Some(authorization) = self.sessions.open(request.headers())
         {
@@ -84,13 +84,12 @@ impl Gate {
             request.extensions_mut().insert(HasSession);
         }
         // A person who opens the console has not tried to log in yet, so the audit gets no refusal.
-        let has_proof =
-            request.headers().contains_key(header::AUTHORIZATION) || visitor.certificate.is_some();
+        let has_proof = request.headers().contains_key(header::AUTHORIZATION) || client.certificate.is_some();
         let opens_page = !changes && console::has_path(request.uri().path());
-        if opens_page && !has_proof && visitor.caller.needs_login() && self.stage.phase() == Phase::Serving {
+        if opens_page && !has_proof && client.caller.needs_login() && self.stage.phase() == Phase::Serving {
             return Err(problem(guards::login_needed()));
         }
-        let (cores, caller) = self.authenticate(request.headers(), visitor).await?;
+        let (cores, caller) = self.authenticate(request.headers(), client).await?;
         if place.get().is_none() {
             let free = CONNECTIONS.try_acquire().ok().zip(cores.connections().reserve());
             // Without a place, a client of the registry gets its answer, and its connection ends.
@@ -112,16 +111,14 @@ impl Gate {
         &self,
         request: Request<Incoming>,
         hosts: &Hosts,
-        visitor: Visitor,
+        client: PortClient,
         place: &Place,
     ) -> Response<Body> {
         let (uri, is_post) = (request.uri().clone(), request.method() == Method::POST);
         let answered = match console::file(uri.path()).filter(|_| self.console != Console::Off) {
             Some(file) => Ok(file),
-            None if [LOGIN, LOGOUT].contains(&uri.path()) => {
-                self.log_in_or_out(request, hosts, visitor).await
-            }
-            None => self.answer(request, hosts, visitor, place, None).await,
+            None if [LOGIN, LOGOUT].contains(&uri.path()) => self.log_in_or_out(request, hosts, client).await,
+            None => self.answer(request, hosts, client, place, None).await,
         };
         answered.unwrap_or_else(|problem| match problem.status {
             StatusCode::UNAUTHORIZED if !is_post => {
@@ -135,16 +132,16 @@ impl Gate {
         &self,
         request: Request<Incoming>,
         hosts: &Hosts,
-        visitor: Visitor,
+        client: PortClient,
     ) -> Result<Response<Body>, Problem> {
         let (mut head, body) = request.into_parts();
         let is_post = head.method == Method::POST;
         // A login changes no data.
         let console = if self.console == Console::ReadOnly { Console::On } else { self.console };
-        let visitor = check_request(&head.headers, hosts, visitor, is_post, console)?;
+        let client = check_request(&head.headers, hosts, client, is_post, console)?;
         let next = field(head.uri.query().unwrap_or_default().as_bytes(), "next");
         let cookie = match head.uri.path() {
-            _ if visitor.caller.listener.authentication == Mode::Off => None,
+            _ if client.caller.listener.authentication == Mode::Off => None,
             _ if !is_post => return Ok(console::login_page(&next, None)),
             LOGOUT => Some(self.sessions.end(&head.headers)),
             _ => {
@@ -155,7 +152,7 @@ impl Gate {
                 };
                 head.headers
                     .insert(header::AUTHORIZATION, authorization.try_into().map_err(Problem::invalid)?);
-                match self.authenticate(&head.headers, visitor).await {
+                match self.authenticate(&head.headers, client).await {
                     Ok((_, caller)) => {
                         self.sessions.begin(&head.headers, &caller.principal.user, caller.has_tls)
                     }
@@ -172,13 +169,17 @@ impl Gate {
         Problem::unavailable(format!("this broker is {}", self.stage.describe()))
     }
 
-    async fn authenticate(&self, headers: &HeaderMap, visitor: Visitor) -> Result<(Cores, Caller), Problem> {
+    async fn authenticate(
+        &self,
+        headers: &HeaderMap,
+        client: PortClient,
+    ) -> Result<(Cores, Caller), Problem> {
         let cores = self.stage.active_cores().filter(|_| self.stage.phase() == Phase::Serving);
         let cores = cores.ok_or_else(|| self.not_now())?;
-        let caller = if visitor.caller.listener.authentication == Mode::Off {
-            visitor.caller
+        let caller = if client.caller.listener.authentication == Mode::Off {
+            client.caller
         } else {
-            let checked = self.logins.check(&cores, visitor, text(headers, "authorization")).await;
+            let checked = self.logins.check(&cores, client, text(headers, "authorization")).await;
             checked.ok_or_else(|| self.not_now())?.map_err(problem)?
         };
         check_stranger(&caller)?;
@@ -211,19 +212,19 @@ impl Gate {
 fn check_request(
     headers: &HeaderMap,
     hosts: &Hosts,
-    mut visitor: Visitor,
+    mut client: PortClient,
     changes: bool,
     console: Console,
-) -> Result<Visitor, Problem> {
+) -> Result<PortClient, Problem> {
     hosts.check(text(headers, "host")).map_err(problem)?;
     // A proxy on this machine passes on the requests of others.
-    visitor.caller.is_local &=
+    client.caller.is_local &=
         !["forwarded", "x-forwarded-for", "x-real-ip"].iter().any(|name| headers.contains_key(*name));
-    check_setting(console, &visitor.caller, changes)?;
+    check_setting(console, &client.caller, changes)?;
     if changes && !is_same_origin(headers) && !mutant("origin-unchecked") {
         return Err(forbidden("a page of another site may change nothing here"));
     }
-    Ok(visitor)
+    Ok(client)
 }
 
 /// A field of a form or of a query.

@@ -47,10 +47,10 @@ impl Host for Node {
         })
     }
 
-    fn ask(&self, node: u32, question: String) -> Answer<'_, Option<Vec<u8>>> {
+    fn ask(&self, node: u32, request: String) -> Answer<'_, Option<Vec<u8>>> {
         match node == self.number {
-            true => Box::pin(self.stage.figures(question)),
-            false => Box::pin(async move { inner::ask(&self.cores, node, question).await.ok() }),
+            true => Box::pin(self.stage.figures(request)),
+            false => Box::pin(async move { inner::ask(&self.cores, node, request).await.ok() }),
         }
     }
 }

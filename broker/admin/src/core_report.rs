@@ -147,7 +147,7 @@ impl ClusterReport {
 }
 
 /// Why this core cannot serve clients, if it cannot.
-pub async fn trouble(shard: Rc<Shard>) -> Option<String> {
+pub async fn why_not_serving(shard: Rc<Shard>) -> Option<String> {
     if let Health::Failed(reason) = shard.store().health() {
         return Some(format!("the storage of core {} has failed: {reason}", shard.index()));
     }

@@ -26,7 +26,7 @@ pub type Refusal = (StatusCode, String);
 
 /// A client of this port.
 #[derive(Clone)]
-pub struct Visitor {
+pub struct PortClient {
     pub caller: Caller,
     /// The client's verified certificate, in DER.
     pub certificate: Option<Vec<u8>>,
@@ -66,7 +66,7 @@ fn host_of(address: &str) -> String {
 /// cluster.
 pub async fn admit(
     observer: &Observer,
-    Visitor { caller, certificate }: Visitor,
+    PortClient { caller, certificate }: PortClient,
     authorization: Option<&str>,
 ) -> Result<(), Refusal> {
     let listener = &caller.listener;
@@ -85,7 +85,7 @@ pub async fn admit(
     let cores = observer.stage.active_cores().ok_or_else(not_now)?;
     let check = async move |home: Rc<Shard>| {
         let caller =
-            log_in(home.security(), Visitor { caller, certificate }, authorization.as_deref()).await?;
+            log_in(home.security(), PortClient { caller, certificate }, authorization.as_deref()).await?;
         let has_login = caller.proof != Proof::None;
         let checked = access::check::<to::DescribeCluster, _>(&home, &caller, ()).map(drop);
         checked.map_err(
@@ -123,7 +123,7 @@ fn sasl_message(authorization: &str) -> Option<(Mechanism, Vec<u8>)> {
 /// others.
 pub async fn log_in(
     security: &Security,
-    Visitor { mut caller, certificate }: Visitor,
+    PortClient { mut caller, certificate }: PortClient,
     authorization: Option<&str>,
 ) -> Result<Caller, Refusal> {
     let message = authorization.map(|header| sasl_message(header).ok_or_else(login_needed)).transpose()?;
@@ -173,7 +173,7 @@ mod tests {
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
             let admitted = runtime.block_on(admit(
                 &observer,
-                Visitor { caller: Caller::new(listener, address.into(), has_tls), certificate: None },
+                PortClient { caller: Caller::new(listener, address.into(), has_tls), certificate: None },
                 None,
             ));
             admitted.err().map(|(status, _)| status.as_u16())

@@ -31,7 +31,7 @@ pub async fn ready(observer: &Observer) -> Result<(), String> {
     }
     let pulses = observer.pulses().await;
     silent_core(&pulses, CORE_ANSWERS_WITHIN)?;
-    pulses.into_iter().find_map(|pulse| pulse.trouble).map_or(Ok(()), Err)
+    pulses.into_iter().find_map(|pulse| pulse.error).map_or(Ok(()), Err)
 }
 
 /// Whether the cluster is whole, so that one more node may be restarted.
@@ -72,7 +72,7 @@ pub fn faults(report: &ClusterReport) -> Vec<String> {
         report.faults().map(|(node, fault)| (node, format!("node {node}: {}", fault.words))).collect();
     let unexplained = report.fenced.iter().filter(|fenced| sick.iter().all(|(node, _)| node != *fenced));
     let down: Vec<_> = unexplained.map(|node| format!("node {node} is down")).collect();
-    all.into_iter().flatten().chain(down).chain(sick.into_iter().map(|(_, words)| words)).collect()
+    all.into_iter().flatten().chain(down).chain(sick.into_iter().map(|(_, message)| message)).collect()
 }
 
 fn silent_core(pulses: &[Pulse], limit: std::time::Duration) -> Result<(), String> {

@@ -15,7 +15,7 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
 use ringlog_reactor::{Instant, now};
 
-use super::guards::{self, Refusal, Visitor};
+use super::guards::{self, PortClient, Refusal};
 
 struct Known {
     caller: Caller,
@@ -36,14 +36,14 @@ impl Logins {
     pub async fn check(
         &self,
         cores: &Cores,
-        visitor: Visitor,
+        client: PortClient,
         authorization: Option<&str>,
     ) -> Option<Result<Caller, Refusal>> {
-        let Caller { address, has_tls, is_local, .. } = visitor.caller;
+        let Caller { address, has_tls, is_local, .. } = client.caller;
         let key = self
             .keys
             .each_ref()
-            .map(|key| key.hash_one((authorization, &visitor.certificate, address, has_tls, is_local)));
+            .map(|key| key.hash_one((authorization, &client.certificate, address, has_tls, is_local)));
         let version = cores.call(HOME_SHARD, async |security: Rc<Security>| security.version()).await?;
         let is_valid = |known: &Known| known.version == version && now() < known.until;
         if let Some(known) = self.known.borrow().get(&key).filter(|known| is_valid(known)) {
@@ -51,7 +51,7 @@ impl Logins {
         }
         let authorization = authorization.map(str::to_owned);
         let log_in = async move |security: Rc<Security>| {
-            guards::log_in(&security, visitor, authorization.as_deref()).await
+            guards::log_in(&security, client, authorization.as_deref()).await
         };
         let checked = cores.call(HOME_SHARD, log_in).await?;
         let mut known = self.known.borrow_mut();

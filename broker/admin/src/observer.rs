@@ -71,7 +71,7 @@ pub struct Observer {
 }
 
 struct OfCore {
-    trouble: Rc<Refreshed<Option<String>>>,
+    error: Rc<Refreshed<Option<String>>>,
     report: Rc<Refreshed<Arc<CoreReport>>>,
     partitions: Rc<Refreshed<Arc<Vec<PartitionReport>>>>,
 }
@@ -81,7 +81,7 @@ pub struct Pulse {
     /// For how long the core has not answered.
     pub silent_for: Duration,
     /// Why the core cannot serve clients.
-    pub trouble: Option<String>,
+    pub error: Option<String>,
 }
 
 fn shared<T: Clone + 'static>(time: Duration) -> Rc<Refreshed<T>> {
@@ -121,7 +121,7 @@ impl Observer {
     fn cores(&self) -> Option<(Cores, &[OfCore])> {
         let cores = self.stage.active_cores()?;
         let new = |_| OfCore {
-            trouble: shared(SHARED_FOR),
+            error: shared(SHARED_FOR),
             report: shared(SHARED_FOR),
             partitions: shared(SHARED_FOR),
         };
@@ -134,12 +134,12 @@ impl Observer {
         let Some((cores, reports)) = self.cores() else { return Vec::new() };
         for (number, core) in (0..).zip(reports) {
             let cores = cores.clone();
-            core.trouble.refresh(async move { cores.call(number, core_report::trouble).await });
+            core.error.refresh(async move { cores.call(number, core_report::why_not_serving).await });
         }
         let mut all = Vec::new();
         for core in reports {
-            let trouble = core.trouble.within(PROBE_WITHIN).await.flatten();
-            all.push(Pulse { silent_for: core.trouble.awaited_for(), trouble });
+            let error = core.error.within(PROBE_WITHIN).await.flatten();
+            all.push(Pulse { silent_for: core.error.awaited_for(), error });
         }
         all
     }

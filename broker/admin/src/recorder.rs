@@ -9,7 +9,9 @@ use ringlog_broker_base::limits::{
     HISTORY_EVERY, HISTORY_TIERS, MAX_CONSOLE_CLIENTS, MAX_HISTORY_SLOTS, MAX_NAMED_GROUPS,
 };
 use ringlog_broker_base::meters::{Traffic, Transferred};
-use ringlog_broker_http::figures::{BUCKETS, Client, Disk, Mirror, Present, Question, Reader, Remote, Topic};
+use ringlog_broker_http::figures::{
+    BUCKETS, Client, Disk, FiguresRequest, Mirror, Present, Reader, Remote, Topic,
+};
 use ringlog_reactor::Latencies;
 use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_reactor::mailbox::Receiver;
@@ -66,7 +68,7 @@ fn rate(now: u64, before: u64, seconds: f64) -> f32 {
 
 impl Recorder {
     /// Runs until the process ends.
-    pub async fn run(observer: &Observer, questions: Receiver<Asked>) {
+    pub async fn run(observer: &Observer, requests: Receiver<Asked>) {
         let mut recorder = Recorder {
             began: Instant::now(),
             last: (Duration::ZERO, None),
@@ -79,13 +81,13 @@ impl Recorder {
         loop {
             // Rates need two samples, so the first ones follow each other quickly.
             let every = if recorder.present.cores.is_empty() { HISTORY_TIERS[0].0 } else { HISTORY_EVERY };
-            let asked = timeout(every.saturating_sub(recorder.age()), questions.recv()).await;
+            let asked = timeout(every.saturating_sub(recorder.age()), requests.recv()).await;
             if recorder.age() >= HISTORY_TIERS[0].0 || recorder.last.1.is_none() {
                 recorder.sample(&observer.snapshot(false).await);
             }
             match asked {
-                Ok(Some((question, sender))) => {
-                    if let Some(all) = recorder.answer(&question) {
+                Ok(Some((request, sender))) => {
+                    if let Some(all) = recorder.answer(&request) {
                         sender.send(all);
                     }
                 }
@@ -99,17 +101,19 @@ impl Recorder {
         self.began.elapsed() - self.last.0
     }
 
-    fn answer(&self, question: &str) -> Option<Vec<u8>> {
-        match serde_json::from_str(question).ok()? {
-            Question::Present => serde_json::to_vec(&self.present),
-            Question::Clients => serde_json::to_vec(&self.clients),
-            Question::Lines(all, window) if all.len() * usize::from(window.slots) <= MAX_HISTORY_SLOTS => {
+    fn answer(&self, request: &str) -> Option<Vec<u8>> {
+        match serde_json::from_str(request).ok()? {
+            FiguresRequest::Present => serde_json::to_vec(&self.present),
+            FiguresRequest::Clients => serde_json::to_vec(&self.clients),
+            FiguresRequest::Lines(all, window)
+                if all.len() * usize::from(window.slots) <= MAX_HISTORY_SLOTS =>
+            {
                 let now_ms = self.began.elapsed().as_millis() as u64;
                 serde_json::to_vec(&Vec::from_iter(
                     all.iter().map(|one| self.history.line(one, window, now_ms)),
                 ))
             }
-            Question::Lines(..) => return None,
+            FiguresRequest::Lines(..) => return None,
         }
         .ok()
     }

@@ -43,7 +43,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::api::{Gate, Place};
 use super::exposition::{self, Format};
-use super::guards::{self, Hosts, Refusal, Visitor};
+use super::guards::{self, Hosts, PortClient, Refusal};
 use super::half_close::Receiving;
 use super::observer::{Observer, Snapshot};
 use super::recorder::Recorder;
@@ -140,8 +140,8 @@ impl Server {
     /// Serves at most `most` connections at a time, forever.
     pub async fn accept(self: Rc<Self>, listener: TcpListener, most: usize) {
         if self.has_console {
-            let (this, questions) = (Rc::clone(&self), self.observer.stage.questions());
-            spawn_local(async move { Recorder::run(&this.observer, questions).await });
+            let (this, requests) = (Rc::clone(&self), self.observer.stage.requests());
+            spawn_local(async move { Recorder::run(&this.observer, requests).await });
         }
         let mut open: ByMachine<(JoinHandle<()>, Weak<Place>)> = ByMachine::default();
         loop {
@@ -183,7 +183,7 @@ impl Server {
             self.observer.stage.security().and_then(|security| security.secrets().acceptor(&self.listener));
         let Some(acceptor) = acceptor.filter(|_| first == [TLS_HANDSHAKE]) else {
             let caller = Caller::new(Arc::clone(&self.listener), address, false);
-            self.serve(Box::new(socket), Visitor { caller, certificate: None }, place).await;
+            self.serve(Box::new(socket), PortClient { caller, certificate: None }, place).await;
             return Ok(());
         };
         let (caller, (settings, explain)) =
@@ -192,7 +192,7 @@ impl Server {
             Ok(stream) => {
                 let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
                 let certificate = chain.first().map(|leaf| leaf.to_vec());
-                self.serve(Box::new(stream), Visitor { caller, certificate }, place).await;
+                self.serve(Box::new(stream), PortClient { caller, certificate }, place).await;
             }
             Err(error) => {
                 if let Some((error, cores)) = explain(&error).zip(self.observer.stage.active_cores()) {
@@ -205,13 +205,14 @@ impl Server {
         Ok(())
     }
 
-    async fn serve(&self, stream: Box<dyn Stream>, caller: Visitor, place: &Place) {
+    async fn serve(&self, stream: Box<dyn Stream>, client: PortClient, place: &Place) {
         let is_patient = Cell::new(false);
         let answer = |request: Request<Incoming>| {
-            let (caller, kind) = (caller.clone(), self.kind_of(request.uri().path()));
+            let client = client.clone();
+            let kind = self.kind_of(request.uri().path());
             is_patient.set(kind == Kind::Probe);
             async move {
-                let mut response = self.answer_any(kind, request, caller, place).await;
+                let mut response = self.answer_any(kind, request, client, place).await;
                 if place.get().is_none() || kind == Kind::Probe {
                     response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
                 }
@@ -243,36 +244,40 @@ impl Server {
         &self,
         kind: Kind,
         request: Request<Incoming>,
-        caller: Visitor,
+        client: PortClient,
         place: &Place,
     ) -> Response<Body> {
         match kind {
-            Kind::Registry => self.answer_for_registry(request, caller, place).await,
-            Kind::Console => self.gate.answer_with_page(request, &self.hosts, caller, place).await,
+            Kind::Registry => self.answer_for_registry(request, client, place).await,
+            Kind::Console => self.gate.answer_with_page(request, &self.hosts, client, place).await,
             Kind::Api => {
                 let is_event_source =
                     request.headers().get(header::ACCEPT).is_some_and(|it| it == "text/event-stream");
-                let answered = self.gate.answer(request, &self.hosts, caller, place, None).await;
+                let answered = self.gate.answer(request, &self.hosts, client, place, None).await;
                 let response = answered.unwrap_or_else(Problem::into_reply);
                 if is_event_source { keep_event_source(response) } else { response }
             }
-            Kind::Probe => self.answer(&request, caller).await.unwrap_or_else(refuse),
+            Kind::Probe => self.answer(&request, client).await.unwrap_or_else(refuse),
         }
     }
 
     async fn answer_for_registry(
         &self,
         request: Request<Incoming>,
-        caller: Visitor,
+        client: PortClient,
         place: &Place,
     ) -> Response<Body> {
-        let answered = self.gate.answer(request, &self.hosts, caller, place, Some(self.port)).await;
+        let answered = self.gate.answer(request, &self.hosts, client, place, Some(self.port)).await;
         let response = answered.unwrap_or_else(registry::refuse);
         self.observer.stage.registry().count(self.port, response.status());
         response
     }
 
-    async fn answer(&self, request: &Request<Incoming>, caller: Visitor) -> Result<Response<Body>, Refusal> {
+    async fn answer(
+        &self,
+        request: &Request<Incoming>,
+        client: PortClient,
+    ) -> Result<Response<Body>, Refusal> {
         if ![Method::GET, Method::HEAD].contains(request.method()) {
             return Err((StatusCode::METHOD_NOT_ALLOWED, "this path only answers GET and HEAD".to_owned()));
         }
@@ -296,7 +301,7 @@ impl Server {
             _ => return Err((StatusCode::NOT_FOUND, "there is no such page; / lists them".to_owned())),
         };
         self.hosts.check(text(header::HOST))?;
-        guards::admit(&self.observer, caller, text(header::AUTHORIZATION)).await?;
+        guards::admit(&self.observer, client, text(header::AUTHORIZATION)).await?;
         let snapshot = self.observer.snapshot(path.to_lowercase().ends_with("/partitions")).await;
         match view {
             Some(view) => long_page(JSON, snapshot, move |all| json!(top::page(all, view)).to_string()).await,

@@ -15,7 +15,7 @@ use super::process;
 pub(super) type Asked = (String, oneshot::Sender<Vec<u8>>);
 
 /// Further requests get no answer while this many wait.
-const WAITING_QUESTIONS: usize = 64;
+const WAITING_REQUESTS: usize = 64;
 
 /// The steps in the life of a node, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,17 +144,17 @@ impl Stage {
     }
 
     /// Receives the requests of [`Stage::figures`], from now on.
-    pub(super) fn questions(&self) -> Receiver<Asked> {
-        let (sender, receiver) = channel(WAITING_QUESTIONS);
+    pub(super) fn requests(&self) -> Receiver<Asked> {
+        let (sender, receiver) = channel(WAITING_REQUESTS);
         self.state().recorder = Some(sender);
         receiver
     }
 
     /// Answers a request of a console. `None`: this node records no figures, or is too busy.
     #[doc(hidden)]
-    pub async fn figures(&self, question: String) -> Option<Vec<u8>> {
+    pub async fn figures(&self, request: String) -> Option<Vec<u8>> {
         let (sender, answer) = oneshot::channel();
-        self.state().recorder.as_ref()?.try_send((question, sender)).ok()?;
+        self.state().recorder.as_ref()?.try_send((request, sender)).ok()?;
         answer.await
     }
 

@@ -12,7 +12,7 @@ pub const BUCKETS: usize = 17;
 /// A request for the figures of one node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Question {
+pub enum FiguresRequest {
     /// The answer is a [`Present`].
     Present,
     /// The answer is a list of [`Client`]s.
@@ -270,7 +270,7 @@ mod tests {
     fn fuzz_figures() {
         let window = Window { step_ms: 1, slots: 2, ago_ms: 3 };
         let seeds = [
-            serde_json::to_vec(&Question::Lines(vec![Subject::Topic("t".to_owned())], window)).unwrap(),
+            serde_json::to_vec(&FiguresRequest::Lines(vec![Subject::Topic("t".to_owned())], window)).unwrap(),
             serde_json::to_vec(&[Some(Slot { acks: vec![1.0, 2.0], ..Slot::default() }), None]).unwrap(),
         ];
         ringlog_fuzz::Target::new("figures").seeds(seeds).run(|bytes| {
@@ -278,7 +278,7 @@ mod tests {
             let line = serde_json::from_slice::<Line>(bytes).map_err(|error| error.to_string());
             line.iter().flatten().flatten().for_each(|slot| sum.add(slot));
             quantile(&sum.acks, 0.99);
-            serde_json::from_slice::<Question>(bytes).map(drop).or(line.map(drop))
+            serde_json::from_slice::<FiguresRequest>(bytes).map(drop).or(line.map(drop))
         });
     }
 }

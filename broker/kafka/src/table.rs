@@ -17,7 +17,7 @@ use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 
 use super::client::{Call, Client};
 use super::handlers::{
-    acls, cluster, configs, consumer_groups, epochs, fetch, group_members, group_offsets, group_questions,
+    acls, cluster, configs, consumer_groups, epochs, fetch, group_admin, group_members, group_offsets,
     log_dirs, metadata, moves, offsets, partitions, produce, quorum, quotas, records, share_fetch,
     share_groups, share_offsets, topics, transaction_tools, transactions, users,
 };
@@ -82,14 +82,14 @@ const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     (ListOffsets, 1, 10, on!(Socket, offsets::answer)),
     (Metadata, 0, 13, on!(Socket, metadata::answer)),
     (OffsetCommit, 2, 9, on!(Group, group_offsets::commit)),
-    (OffsetFetch, 1, 9, on!(Socket, group_questions::fetch_offsets)),
+    (OffsetFetch, 1, 9, on!(Socket, group_admin::fetch_offsets)),
     (FindCoordinator, 0, 6, on!(Controller, group_members::find_coordinator)),
     (JoinGroup, 0, 9, on!(Group, group_members::join)),
     (Heartbeat, 0, 4, on!(Group, group_members::heartbeat)),
     (LeaveGroup, 0, 5, on!(Group, group_members::leave)),
     (SyncGroup, 0, 5, on!(Group, group_members::sync)),
-    (DescribeGroups, 0, 6, on!(Socket, group_questions::describe)),
-    (ListGroups, 0, 5, on!(Socket, group_questions::list)),
+    (DescribeGroups, 0, 6, on!(Socket, group_admin::describe)),
+    (ListGroups, 0, 5, on!(Socket, group_admin::list)),
     (SaslHandshake, 0, 1, Runs::Login),
     (ApiVersions, 0, 4, Runs::Login),
     (CreateTopics, 2, 7, on!(Controller, topics::create)),
@@ -110,7 +110,7 @@ const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     (DescribeLogDirs, 1, 4, on!(Socket, log_dirs::answer)),
     (SaslAuthenticate, 0, 2, Runs::Login),
     (CreatePartitions, 0, 3, on!(Controller, topics::grow)),
-    (DeleteGroups, 0, 2, on!(Socket, group_questions::delete)),
+    (DeleteGroups, 0, 2, on!(Socket, group_admin::delete)),
     (ElectLeaders, 0, 2, on!(Controller, moves::elect)),
     (IncrementalAlterConfigs, 0, 1, on!(Controller, configs::alter)),
     (AlterPartitionReassignments, 0, 1, on!(Controller, moves::reassign)),

@@ -79,7 +79,7 @@ mod tests {
             let client = Some("faust".to_owned());
             reason_of(&RequestError::Unknown { key, version, correlation: 1, client }.into(), SERVED).unwrap()
         };
-        for (reason, words) in [
+        for (reason, message) in [
             (reason_of(&Ending::Length(0x1603_0100), SERVED).unwrap(), "TLS"),
             (reason_of(&Ending::Length(i32::from_be_bytes(*b"GET ")), SERVED).unwrap(), "HTTP"),
             (reason_of(&Ending::Length(80_i32.swap_bytes()), SERVED).unwrap(), "Ringlog's own client"),
@@ -90,7 +90,7 @@ mod tests {
             (of_version(38, 0), "CreateDelegationToken"),
             (of_version(1000, 0), "kind 1000"),
         ] {
-            assert!(reason.contains(words), "{reason}");
+            assert!(reason.contains(message), "{reason}");
         }
     }
 }

@@ -48,7 +48,7 @@ pub fn run(args: &CheckArgs) -> Result<(), Failure> {
         }
     };
     let data = data.map_err(Failure::refused)?;
-    let mut output = Output::open().map_err(|failure| Failure::refused(failure.words()))?;
+    let mut output = Output::open().map_err(|failure| Failure::refused(failure.message()))?;
     // The progress bar is drawn only on a terminal.
     let style = "{bar:30} {bytes} of {total_bytes}, {eta} left";
     let bar = ProgressBar::new(0).with_style(ProgressStyle::with_template(style).expect("a template"));
@@ -69,7 +69,7 @@ pub fn run(args: &CheckArgs) -> Result<(), Failure> {
         // The exit code is the result of the check, even if the reader closed the output early.
         Ok(()) | Err(Failure::OutputClosed) if found.report.is_sound() => Ok(()),
         Ok(()) | Err(Failure::OutputClosed) => Err(Failure::Told(1)),
-        Err(failure) => Err(Failure::refused(failure.words())),
+        Err(failure) => Err(Failure::refused(failure.message())),
     }
 }
 

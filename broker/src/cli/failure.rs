@@ -67,7 +67,7 @@ impl Failure {
     }
 
     /// The message, if there is one.
-    pub fn words(&self) -> &str {
+    pub fn message(&self) -> &str {
         match self {
             Failure::Said(what) | Failure::Refused(what) => what,
             Failure::OutputClosed | Failure::Stopped(_) | Failure::Told(_) => "",

@@ -253,11 +253,7 @@ fn describe(admin: &Admin, name: &str, json: bool) -> Result<(), Failure> {
     let found =
         block_on(group::describe(admin, name, PATIENCE)).map_err(|error| explain(admin, name, error))?;
     if let Described::Group(found) = &found {
-        found
-            .partitions
-            .iter()
-            .filter_map(|line| line.trouble.as_ref())
-            .for_each(|why| say!("ringlog: {why}"));
+        found.partitions.iter().filter_map(|line| line.error.as_ref()).for_each(|why| say!("ringlog: {why}"));
     }
     let mut output = Output::open()?;
     match &found {

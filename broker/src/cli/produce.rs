@@ -532,7 +532,7 @@ impl Tally {
         let Some(Err(failure)) = output.as_mut().map(print) else { return };
         *output = None;
         if !matches!(failure, Failure::OutputClosed) {
-            self.unprinted = Some(failure.words().to_owned());
+            self.unprinted = Some(failure.message().to_owned());
         }
     }
 

@@ -114,7 +114,7 @@ pub fn run(args: &SideFileArgs) -> Result<(), Failure> {
 
 fn open(path: &Path) -> Result<SideFileReader<File>, Failure> {
     let opened = File::open(path).and_then(SideFileReader::new);
-    opened.map_err(|error| Failure::refused(Failure::cannot_read(path)(error).words()))
+    opened.map_err(|error| Failure::refused(Failure::cannot_read(path)(error).message()))
 }
 
 fn side_files(data: &Path) -> Result<Vec<PathBuf>, Failure> {
@@ -149,7 +149,7 @@ fn list(data: &Path, as_json: bool, output: &mut Output) -> Result<bool, Failure
                 "ringlog: the header of {} cannot be read: {error}; `ringlog side-file print` prints what is left",
                 path.display()
             ),
-            Err(failure) => say!("ringlog: {}", failure.words()),
+            Err(failure) => say!("ringlog: {}", failure.message()),
         }
     }
     files.sort_cold_by_key(|(path, header)| (header.kept_at_ms, *path));

@@ -51,9 +51,9 @@ mod tests {
             (b"a\rb\r", "`tr "),
             (b"a\r", "CR LF"),
         ];
-        for (line, words) in forms {
+        for (line, message) in forms {
             let mut forms = TextForms::new(true);
-            assert!(forms.warning(1, line).is_some_and(|warning| warning.contains(words)), "{words}");
+            assert!(forms.warning(1, line).is_some_and(|warning| warning.contains(message)), "{message}");
             assert_eq!(forms.warning(2, b"a\r"), None);
         }
         assert_eq!(TextForms::new(true).warning(2, b"\xff\xfe"), None);

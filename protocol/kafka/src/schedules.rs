@@ -10,11 +10,11 @@ use uuid::Uuid;
 /// The tag of the field. Kafka counts its own tags from 0.
 pub const TAG: i32 = 0x524c;
 /// The most partitions of one request.
-pub const MAX_QUESTIONS: usize = 1_000;
+pub const MAX_REQUESTS: usize = 1_000;
 
 /// A request for the schedule of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Question {
+pub struct ScheduleRequest {
     /// The id of the topic, and the number of the partition.
     pub partition: (Uuid, i32),
     /// The epoch of the leader that the mirror knows.
@@ -40,9 +40,9 @@ pub struct SourceSchedule {
 pub type Answer = Result<Option<SourceSchedule>, i16>;
 
 /// The field of a request.
-pub fn encode_questions(all: impl Iterator<Item = Question>) -> Bytes {
+pub fn encode_requests(all: impl Iterator<Item = ScheduleRequest>) -> Bytes {
     let mut field = BytesMut::new();
-    for Question { partition: (topic, partition), leader_epoch, from } in all {
+    for ScheduleRequest { partition: (topic, partition), leader_epoch, from } in all {
         field.put_u128(topic.as_u128());
         field.put_i32(partition);
         field.put_i32(leader_epoch);
@@ -52,10 +52,14 @@ pub fn encode_questions(all: impl Iterator<Item = Question>) -> Bytes {
 }
 
 /// Reads the field of a request. `None` if it is invalid.
-pub fn decode_questions(field: Bytes) -> Option<Vec<Question>> {
+pub fn decode_requests(field: Bytes) -> Option<Vec<ScheduleRequest>> {
     list(field, |field| {
         let partition = (Uuid::from_u128(field.try_get_u128().ok()?), field.try_get_i32().ok()?);
-        Some(Question { partition, leader_epoch: field.try_get_i32().ok()?, from: field.try_get_i64().ok()? })
+        Some(ScheduleRequest {
+            partition,
+            leader_epoch: field.try_get_i32().ok()?,
+            from: field.try_get_i64().ok()?,
+        })
     })
 }
 
@@ -96,7 +100,7 @@ pub fn decode_answers(field: Bytes) -> Option<Vec<Answer>> {
 
 fn list<T>(mut field: Bytes, read: impl Fn(&mut Bytes) -> Option<T>) -> Option<Vec<T>> {
     let mut all = Vec::new();
-    while !field.is_empty() && all.len() < MAX_QUESTIONS {
+    while !field.is_empty() && all.len() < MAX_REQUESTS {
         all.push(read(&mut field)?);
     }
     field.is_empty().then_some(all)
@@ -108,17 +112,11 @@ mod tests {
 
     #[test]
     fn questions_have_the_documented_bytes_and_a_limit() {
-        let question = Question { partition: (Uuid::from_u128(1), 2), leader_epoch: 3, from: 4 };
-        let field = encode_questions([question].into_iter());
+        let request = ScheduleRequest { partition: (Uuid::from_u128(1), 2), leader_epoch: 3, from: 4 };
+        let field = encode_requests([request].into_iter());
         assert_eq!(field, [&[0; 15][..], &[1, 0, 0, 0, 2, 0, 0, 0, 3], &4_i64.to_be_bytes()].concat());
-        assert_eq!(
-            (decode_questions(field.slice(1..)), decode_questions(field)),
-            (None, Some(vec![question]))
-        );
-        assert_eq!(
-            decode_questions(encode_questions(std::iter::repeat_n(question, MAX_QUESTIONS + 1))),
-            None
-        );
+        assert_eq!((decode_requests(field.slice(1..)), decode_requests(field)), (None, Some(vec![request])));
+        assert_eq!(decode_requests(encode_requests(std::iter::repeat_n(request, MAX_REQUESTS + 1))), None);
     }
 
     #[test]

@@ -14,10 +14,10 @@ use ringlog_reactor::units::parse_bytes;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
+use super::display::{address, group_path, in_path, record_path, shown, topic_path};
 use super::pages::access::rule_of;
 use super::pages::schemas::subject_path;
 use super::visit::Visit;
-use super::words::{address, group_path, in_path, record_path, shown, topic_path};
 use crate::cursor::Cursor;
 use crate::describe::dead_letters::{self, Decision, Gone};
 use crate::describe::problem::Problem;
@@ -56,7 +56,7 @@ const DONE: &[(&str, &str)] = &[
 
 /// The message that a page shows after this change.
 pub fn done(change: &str) -> Option<&'static str> {
-    DONE.iter().find(|(name, _)| *name == change).map(|(_, words)| *words)
+    DONE.iter().find(|(name, _)| *name == change).map(|(_, message)| *message)
 }
 
 /// A form that was sent.

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::ops::Range;
 
-use super::words::{self, UNKNOWN, Unit};
+use super::display::{self, UNKNOWN, Unit};
 use crate::figures::{Line, Slot, quantile};
 
 const WIDTH: f64 = 600.0;
@@ -125,7 +125,7 @@ impl History {
         let top = |peak| {
             ROUND_TIMES.into_iter().find(|top| *top >= peak).unwrap_or(round_up(peak / 86_400.0) * 86_400.0)
         };
-        self.linear(title, words::time, &[("", 0, |slot| slot.lag_seconds)], top)
+        self.linear(title, display::time, &[("", 0, |slot| slot.lag_seconds)], top)
     }
 
     fn linear(
@@ -150,7 +150,7 @@ impl History {
         let decades = ((top - least) / 2.0).ceil().max(1.0) * 2.0;
         let rules = [top, top - decades / 2.0, top - decades].map(|power| 10_f64.powf(power));
         let mut chart =
-            self.chart(title, words::latency, &all, rules, &|value| 1.0 - (top - value.log10()) / decades);
+            self.chart(title, display::latency, &all, rules, &|value| 1.0 - (top - value.log10()) / decades);
         chart.traces.iter_mut().for_each(|trace| trace.area.clear());
         chart
     }
@@ -184,7 +184,7 @@ impl History {
                 .collect(),
             ticks: starts.map(|start| format!("M{:.0} 0V100", place(start))).collect(),
             time: self.time.clone(),
-            range: words::time((self.time.end - self.time.start) as f64 / 1000.0),
+            range: display::time((self.time.end - self.time.start) as f64 / 1000.0),
             link: String::new(),
         }
     }
@@ -206,7 +206,7 @@ mod tests {
         let slot = |bytes_in| Some(Slot { bytes_in, ..Slot::default() });
         let history =
             History { slots: vec![slot(0.0), slot(3500.0), None, slot(2000.0)], ..History::default() };
-        let chart = history.amounts("", words::bytes, &[("", 0, |slot| slot.bytes_in)]);
+        let chart = history.amounts("", display::bytes, &[("", 0, |slot| slot.bytes_in)]);
         assert_eq!(chart.traces[0].line, "M0 100.0 200 12.5 h0M600 50.0 h0");
         assert_eq!(
             (chart.labels.join(" "), &*chart.values),

@@ -14,7 +14,7 @@ use ringlog_client::{ConsumedRecord, Position};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::words::moment;
+use super::display::moment;
 use crate::call::{Answer, Call};
 use crate::describe::json;
 use crate::reading::{Reading, Step};

@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::words::{address, quoted, shown};
+use super::display::{address, quoted, shown};
 
 #[derive(Clone, Default)]
 pub enum Input {

@@ -52,7 +52,7 @@ pub trait Host: Send + Sync {
 
     /// Sends a [`FiguresRequest`](crate::figures::FiguresRequest) to a node, and returns its reply. Both are
     /// JSON.
-    fn ask(&self, node: u32, question: String) -> BoxFuture<'_, Option<Vec<u8>>>;
+    fn ask(&self, node: u32, request: String) -> BoxFuture<'_, Option<Vec<u8>>>;
 
     /// The exchanges, queues and sessions that a user may see, if this node listens for their protocols.
     fn listing(&self, caller: Caller) -> BoxFuture<'_, Listing>;

@@ -13,6 +13,7 @@
 
 mod changes;
 mod chart;
+mod display;
 mod download;
 mod form;
 mod host;
@@ -29,7 +30,6 @@ mod value;
 mod verdict;
 mod view;
 mod visit;
-mod words;
 
 pub use self::host::{Console, HasSession, Host};
 pub use self::render::{LOGIN, LOGOUT, file, has_path, login_page, read_form, redirect, refusal_page};

@@ -6,13 +6,13 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ringlog_broker_base::limits::MAX_ADMIN_REQUEST_BYTES;
 
+use super::display::{address, sentence};
 use super::form::Input;
 use super::icons;
 use super::table::{Link, Look, State};
 use super::value::{FOLD, FOLD_BODY, FOLD_END};
 use super::verdict::Verdict;
 use super::view::{Block, Page};
-use super::words::{address, sentence};
 use crate::describe::problem::Problem;
 use crate::reply::guard;
 

@@ -12,6 +12,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ringlog_broker_base::security::caller::Proof;
 
+use super::display::{sentence, shown};
 use super::host::{Console, HasSession};
 use super::pages::{access, gateways, groups, jump, nodes, overview, record, schemas, topic, topics};
 use super::render::{Frame, html, redirect, refusal_page};
@@ -20,7 +21,6 @@ use super::table::{Link, State};
 use super::verdict::Verdict;
 use super::view::{Block, ONLY_VERDICT, Page};
 use super::visit::Visit;
-use super::words::{sentence, shown};
 use super::{changes, download};
 use crate::call::{Answer, Call};
 use crate::describe::problem::Problem;
@@ -128,8 +128,8 @@ fn frame(visit: &Visit, page: Result<Page, Problem>, has_session: bool) -> Respo
         source: ONLY_VERDICT,
         ..Page::default()
     });
-    if let Some(words) = changes::done(visit.text("done")) {
-        page.blocks.insert(0, Block::Note(State::Good, words.to_owned()));
+    if let Some(message) = changes::done(visit.text("done")) {
+        page.blocks.insert(0, Block::Note(State::Good, message.to_owned()));
     }
     let range = |range: super::survey::TimeRange| Link {
         is_current: range == visit.range(),

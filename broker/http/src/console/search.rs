@@ -60,7 +60,7 @@ pub struct Found {
     pub rows: Vec<Row>,
     /// How many offsets were passed.
     pub seen: i64,
-    pub troubles: Vec<String>,
+    pub errors: Vec<String>,
 }
 
 /// The records that a round has read from one partition.
@@ -74,7 +74,7 @@ struct Window {
     /// The largest distance of any record.
     reach: Option<i64>,
     bytes: usize,
-    troubles: Vec<String>,
+    errors: Vec<String>,
     has_failed: bool,
 }
 
@@ -131,9 +131,9 @@ impl Search<'_> {
             true => left.end = next.map_or(window.offsets.start, |offset| offset + 1),
             false => left.start = next.unwrap_or(window.offsets.end),
         }
-        found.troubles.extend(
-            window.troubles.into_iter().filter(|new| !found.troubles.contains(new)).collect::<Vec<_>>(),
-        );
+        found
+            .errors
+            .extend(window.errors.into_iter().filter(|new| !found.errors.contains(new)).collect::<Vec<_>>());
         if !window.has_failed {
             found.seen += before - (left.end - left.start);
             self.left.extend((!left.is_empty()).then_some((window.partition, left)));
@@ -151,7 +151,7 @@ impl Search<'_> {
                 return Err(problem);
             }
             Err(problem) => {
-                window.troubles.push(format!("Partition {partition} is left out: {}", problem.reason));
+                window.errors.push(format!("Partition {partition} is left out: {}", problem.reason));
                 (window.has_failed, window.rows) = (true, VecDeque::new());
             }
             Ok(()) => {}
@@ -172,7 +172,7 @@ impl Search<'_> {
         if let Some((first, last)) = corrupt.first().zip(corrupt.last()) {
             let offsets =
                 if first == last { format!("offset {first}") } else { format!("offsets {first} to {last}") };
-            window.troubles.push(format!("Partition {} is corrupt at {offsets}", window.partition));
+            window.errors.push(format!("Partition {} is corrupt at {offsets}", window.partition));
         }
         Ok(())
     }
@@ -194,7 +194,7 @@ impl Search<'_> {
                 Ok(ConsumerEvent::Record(record)) if record.offset < window.offsets.end => record,
                 Ok(_) => break,
                 Err(error @ ConsumeError::BadBatch { .. }) if error.next_offset().is_some() => {
-                    window.troubles.push(error.to_string());
+                    window.errors.push(error.to_string());
                     next = error.next_offset().unwrap_or(next);
                     continue;
                 }

@@ -14,7 +14,7 @@ use super::chart::History;
 use super::host::{Console, Figures};
 use crate::describe::cluster::{NodeStatus, Status};
 use crate::describe::problem::Problem;
-use crate::figures::{Line, Question, Reader, Slot, Subject, Topic, Window};
+use crate::figures::{FiguresRequest, Line, Reader, Slot, Subject, Topic, Window};
 
 /// The time range of a chart.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,16 +47,19 @@ pub struct Survey {
 }
 
 /// The replies of the nodes that answer in time.
-async fn ask<T: DeserializeOwned>(console: &Console, nodes: &[u32], question: &Question) -> BTreeMap<u32, T> {
-    let answers = ask_for_json(console, nodes, question).await.into_iter();
+async fn ask<T: DeserializeOwned>(
+    console: &Console,
+    nodes: &[u32],
+    request: &FiguresRequest,
+) -> BTreeMap<u32, T> {
+    let answers = ask_for_json(console, nodes, request).await.into_iter();
     answers.filter_map(|(node, json)| Some((node, serde_json::from_slice(&json).ok()?))).collect_cold()
 }
 
-async fn ask_for_json(console: &Console, nodes: &[u32], question: &Question) -> Vec<(u32, Vec<u8>)> {
-    let question = serde_json::to_string(question).expect("it has no map");
+async fn ask_for_json(console: &Console, nodes: &[u32], request: &FiguresRequest) -> Vec<(u32, Vec<u8>)> {
+    let request = serde_json::to_string(request).expect("it has no map");
     let ask = async |node: u32| {
-        let answer =
-            timeout(CONSOLE_ANSWER_WITHIN, console.host.ask(node, question.clone())).await.ok()??;
+        let answer = timeout(CONSOLE_ANSWER_WITHIN, console.host.ask(node, request.clone())).await.ok()??;
         Some((node, answer))
     };
     join_all(nodes.iter().copied().map(ask)).await.into_iter().flatten().collect()
@@ -94,7 +97,7 @@ impl Survey {
             let nodes = Vec::from_iter(others.map(|one| one.node).chain([own]));
             let mut shared = console.figures.lock().await;
             if shared.as_ref().is_none_or(|(at, _)| at.elapsed() > CONSOLE_FIGURES_SHARED_FOR) {
-                let figures = Arc::new(ask(&console, &nodes, &Question::Present).await);
+                let figures = Arc::new(ask(&console, &nodes, &FiguresRequest::Present).await);
                 *shared = Some((Instant::now(), figures));
             }
             figures = shared.as_ref().map(|(_, figures)| Arc::clone(figures)).unwrap_or_default();
@@ -108,8 +111,8 @@ impl Survey {
     }
 
     /// Asks the nodes that have given their figures.
-    pub async fn ask<T: DeserializeOwned>(&self, question: &Question) -> BTreeMap<u32, T> {
-        ask(&self.console, &Vec::from_iter(self.figures.keys().copied()), question).await
+    pub async fn ask<T: DeserializeOwned>(&self, request: &FiguresRequest) -> BTreeMap<u32, T> {
+        ask(&self.console, &Vec::from_iter(self.figures.keys().copied()), request).await
     }
 
     /// Whether each group has a coordinator that has given its figures.
@@ -160,7 +163,7 @@ impl Survey {
         let window = Window { step_ms, slots: range.slots, ago_ms: (now % i64::from(step_ms)) as u32 };
         let nodes =
             Vec::from_iter(self.figures.keys().copied().filter(|node| only.is_none_or(|only| only == *node)));
-        let answers = ask::<Vec<Line>>(&self.console, &nodes, &Question::Lines(subjects, window)).await;
+        let answers = ask::<Vec<Line>>(&self.console, &nodes, &FiguresRequest::Lines(subjects, window)).await;
         let expected =
             self.status.as_ref().ok().filter(|_| only.is_none()).map_or(1, |status| status.nodes.len());
         let starts =

@@ -5,8 +5,8 @@ use ringlog_reactor::escape::is_special;
 use ringlog_reactor::units::grouped;
 
 use super::chart::Trace;
+use super::display::{self, UNKNOWN, Unit, address, shown};
 use super::form::Form;
-use super::words::{self, UNKNOWN, Unit, address, shown};
 use crate::describe::problem::Problem;
 use crate::query::Query;
 
@@ -123,15 +123,15 @@ impl Cell {
         let text = match value.parse::<i64>() {
             Ok(-1 | i64::MAX) if key.ends_with(".ms") || key.ends_with(".bytes") => "no limit".to_owned(),
             Ok(..0) => String::new(),
-            Ok(number) if key.ends_with(".ms") => words::time(number as f64 / 1000.0),
-            Ok(number) if key.ends_with(".bytes") => words::bytes(number as f64),
+            Ok(number) if key.ends_with(".ms") => display::time(number as f64 / 1000.0),
+            Ok(number) if key.ends_with(".bytes") => display::bytes(number as f64),
             _ => String::new(),
         };
         Cell::text(text).look(Look::Dim)
     }
 
-    pub fn state(state: State, words: &str) -> Cell {
-        Cell { order: Some(f64::from(state as u8)), ..Cell::text(words).look(Look::State(state)) }
+    pub fn state(state: State, message: &str) -> Cell {
+        Cell { order: Some(f64::from(state as u8)), ..Cell::text(message).look(Look::State(state)) }
     }
 
     pub fn form(form: Form) -> Cell {
@@ -216,8 +216,8 @@ impl Table {
         }
     }
 
-    pub fn or(self, words: &str, command: impl Into<String>) -> Table {
-        Table { empty: (words.to_owned(), command.into()), ..self }
+    pub fn or(self, message: &str, command: impl Into<String>) -> Table {
+        Table { empty: (message.to_owned(), command.into()), ..self }
     }
 
     pub fn forms(self, forms: impl IntoIterator<Item = Form>) -> Table {

@@ -29,7 +29,7 @@ pub enum Mark {
 
 impl Mark {
     /// The mark's label, and its explanation.
-    pub fn words(self) -> (&'static str, &'static str) {
+    pub fn label(self) -> (&'static str, &'static str) {
         match self {
             Mark::Aborted => ("aborted", "Its transaction was aborted. Readers of committed records skip it"),
             Mark::Pending => {

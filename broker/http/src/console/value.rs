@@ -3,7 +3,7 @@
 use ringlog_reactor::escape;
 use serde::de::IgnoredAny;
 
-use super::words::{self, SHOWN_CHARS, shown};
+use super::display::{self, SHOWN_CHARS, shown};
 
 /// The rest of a longer value is available only as a download.
 pub const SHOWN_BYTES: usize = 64 << 10;
@@ -36,7 +36,7 @@ pub fn preview(bytes: Option<&[u8]>) -> (String, bool) {
     match beginning(bytes, 4 * SHOWN_CHARS + 4) {
         Some(text) => (shown(text), true),
         None => (
-            format!("{}: {}", words::bytes(bytes.len() as f64), hexadecimal(&bytes[..bytes.len().min(32)])),
+            format!("{}: {}", display::bytes(bytes.len() as f64), hexadecimal(&bytes[..bytes.len().min(32)])),
             false,
         ),
     }
@@ -73,7 +73,8 @@ impl Code {
             None => code.add_dump(&bytes[..bytes.len().min(most)]),
         }
         if bytes.len() > most {
-            code.parts.push(("mark", format!("\n… and {} more", words::bytes((bytes.len() - most) as f64))));
+            code.parts
+                .push(("mark", format!("\n… and {} more", display::bytes((bytes.len() - most) as f64))));
         }
         code
     }

@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_reactor::wall_clock_ms;
 
+use super::display::{self, address, counted, group_path, sentence, shown, topic_path};
 use super::survey::Survey;
 use super::table::{Link, State};
-use super::words::{self, address, counted, group_path, sentence, shown, topic_path};
 use crate::describe::cluster::{self, Status};
 use crate::figures::{Present, Reader};
 
@@ -56,24 +56,27 @@ pub fn progress(reader: &Reader) -> (State, String) {
     let Some((records, seconds)) = reader.lag else { return (State::Unknown, "lag unknown".to_owned()) };
     let is_late = seconds >= if reader.is_queue { QUEUE_LATE } else { GROUP_LATE };
     let state = if is_late { State::Warn } else { State::Plain };
-    let (state, words) = match reader {
+    let (state, message) = match reader {
         Reader { is_queue: true, members: 0, .. } => (state, "no workers"),
         Reader { members: 0, .. } => (State::Plain, "no members"),
         Reader { is_queue: false, standing: STUCK_AFTER.., .. } => (State::Warn, "stuck"),
         _ if records <= reader.delayed as i64 || seconds < KEEPS_UP_WITHIN => (State::Good, "keeping up"),
         _ if reader.growth.abs() * 60.0 < records as f64 * STEADY_SHARE => (state, "lag is steady"),
         Reader { growth: ..0.0, .. } => {
-            return (state, format!("catching up in {}", words::time(records as f64 / -reader.growth)));
+            return (state, format!("catching up in {}", display::time(records as f64 / -reader.growth)));
         }
         _ => (state, "lag is growing"),
     };
-    (state, words.to_owned())
+    (state, message.to_owned())
 }
 
 /// Why a group or a queue needs attention. `readers` has its parts in each topic.
-fn trouble<'a>(group: &'a Reader, mut readers: impl Iterator<Item = &'a Reader>) -> Option<String> {
+fn reason_for_attention<'a>(
+    group: &'a Reader,
+    mut readers: impl Iterator<Item = &'a Reader>,
+) -> Option<String> {
     let subject = format!("The {} {}", if group.is_queue { "queue" } else { "group" }, shown(&group.name));
-    let ((state, words), standing) = (progress(group), words::time(group.standing));
+    let ((state, message), standing) = (progress(group), display::time(group.standing));
     Some(match *group {
         Reader { lost: count @ 1.., .. } => {
             format!("{subject} has lost {} to retention", counted(count, "record"))
@@ -93,8 +96,8 @@ fn trouble<'a>(group: &'a Reader, mut readers: impl Iterator<Item = &'a Reader>)
             format!("{subject} is stuck in {topic}: an offset has not moved for {standing}")
         }
         Reader { lag, .. } => {
-            let lag = words::time(lag.unwrap_or_default().1);
-            format!("{subject} has a lag of {lag} in {} ({words})", group.topic)
+            let lag = display::time(lag.unwrap_or_default().1);
+            format!("{subject} has a lag of {lag} in {} ({message})", group.topic)
         }
     })
 }
@@ -183,8 +186,8 @@ impl Verdict {
                 self.add(State::Warn, &format!("Node {}: {alarm}", node.node), link());
             }
             if !node.running && !is_explained {
-                let words = if status.controller.is_some() { "is down" } else { "is not heard" };
-                self.add(State::Warn, &format!("Node {} {words}", node.node), link());
+                let message = if status.controller.is_some() { "is down" } else { "is not heard" };
+                self.add(State::Warn, &format!("Node {} {message}", node.node), link());
             } else if node.running && survey.may_describe && !survey.figures.contains_key(&node.node) {
                 let why = "it is slow, has an earlier version, or has no console";
                 self.add(State::Unknown, &format!("Node {} gives no figures: {why}", node.node), link());
@@ -198,7 +201,7 @@ impl Verdict {
 
     fn add_partitions(&mut self, survey: &Survey) {
         let most = |count: fn(&Present) -> u64| survey.figures.values().map(count).max().unwrap_or(0);
-        for (state, count, words) in [
+        for (state, count, message) in [
             (State::Bad, most(|node| node.without_leader), "Without a leader, so neither written nor read"),
             (State::Bad, most(|node| node.under_min_insync), "With too few replicas in sync to take records"),
             (State::Warn, most(|node| node.under_replicated), "With a replica that is not in sync"),
@@ -211,7 +214,7 @@ impl Verdict {
             if count > 0 {
                 let link =
                     Link::new("Topics", address("/console/topics", &[("sort", "-State"), ("internal", "1")]));
-                self.add(state, &format!("{words}: {}", counted(count, "partition")), link);
+                self.add(state, &format!("{message}: {}", counted(count, "partition")), link);
             }
         }
     }
@@ -219,14 +222,14 @@ impl Verdict {
     fn add_remote(&mut self, survey: &Survey) {
         let nodes = || survey.figures.values().filter_map(|node| node.remote);
         let late = nodes().filter_map(|node| node.point_age).find(|(age, every)| *age >= POINT_LATE + every);
-        let words = match late {
-            Some((age, _)) => format!("There has been no exact restore point for {}", words::time(age)),
+        let message = match late {
+            Some((age, _)) => format!("There has been no exact restore point for {}", display::time(age)),
             None if nodes().any(|node| node.problems > 0) => {
                 "Something does not work with the object store".to_owned()
             }
             None => return,
         };
-        self.add(State::Warn, &words, Link::new("Object store", "/console/nodes"));
+        self.add(State::Warn, &message, Link::new("Object store", "/console/nodes"));
     }
 
     fn add_mirrors(&mut self, survey: &Survey) {
@@ -234,15 +237,15 @@ impl Verdict {
         for name in names {
             let parts = || survey.figures.values().filter_map(|node| node.mirrors.get(name));
             let lag = parts().map(|part| part.lag_seconds).fold(0.0, f64::max);
-            let trouble = match parts().map(|part| part.stopped).sum::<u64>() {
+            let problem = match parts().map(|part| part.stopped).sum::<u64>() {
                 stopped @ 1.. => format!("has stopped in {}", counted(stopped, "partition")),
                 _ if parts().any(|part| part.problems > 0) => "does not copy everything".to_owned(),
-                _ if lag >= MIRROR_LATE => format!("has a lag of {}", words::time(lag)),
+                _ if lag >= MIRROR_LATE => format!("has a lag of {}", display::time(lag)),
                 _ => continue,
             };
             self.add(
                 State::Warn,
-                &format!("The mirror {name} {trouble}"),
+                &format!("The mirror {name} {problem}"),
                 Link::new("Mirrors", "/console/nodes"),
             );
         }
@@ -260,10 +263,10 @@ impl Verdict {
         }
         if let Some((used, State::Warn)) = disk_state(node).filter(|_| !is_full) {
             let when = node.disk.and_then(|disk| disk.full_in).filter(|seconds| *seconds < 7.0 * 86_400.0);
-            let when = when.map(|seconds| format!(", and has space for about {}", words::time(seconds)));
+            let when = when.map(|seconds| format!(", and has space for about {}", display::time(seconds)));
             let text = format!(
                 "The disk of node {number} is {} full{}",
-                words::percent(used),
+                display::percent(used),
                 when.unwrap_or_default()
             );
             self.add(State::Warn, &text, largest_topics());
@@ -272,7 +275,7 @@ impl Verdict {
             let left = end.saturating_sub(wall_clock_ms());
             if left < CERTIFICATE_ENDS_WITHIN_MS.min(end.saturating_sub(*start) / 5) {
                 let when = if left > 0 {
-                    format!("expires in {}", words::time(left as f64 / 1e3))
+                    format!("expires in {}", display::time(left as f64 / 1e3))
                 } else {
                     "has expired".to_owned()
                 };
@@ -289,7 +292,7 @@ impl Verdict {
         let mut findings = Vec::new();
         for (name, group) in survey.groups() {
             let link = Link::new(if group.is_queue { "Queue" } else { "Partitions" }, group_path(name));
-            let text = trouble(&group, survey.readers.values());
+            let text = reason_for_attention(&group, survey.readers.values());
             findings.extend(text.map(|text| (group.lag.unwrap_or_default().1, text, link)));
         }
         findings.sort_cold_by(|one, other| other.0.total_cmp(&one.0));
@@ -318,7 +321,8 @@ mod tests {
     #[test]
     fn a_group_that_is_stuck_or_never_commits_is_a_finding() {
         let group = Reader { name: "g".to_owned(), members: 1, ..Reader::default() };
-        let new = |standing| trouble(&Reader { uncommitted: 7, standing, ..group.clone() }, [].iter());
+        let new =
+            |standing| reason_for_attention(&Reader { uncommitted: 7, standing, ..group.clone() }, [].iter());
         assert_eq!(new(299.0), None);
         let text = "The group g has had members for 5 min, has never committed, and has 7 records left";
         assert_eq!(new(300.0).unwrap(), text);
@@ -326,17 +330,17 @@ mod tests {
         let slow = Reader { topic: "slow".to_owned(), lag: Some((9, 500.0)), ..group.clone() };
         let stuck = Reader { topic: "t".to_owned(), lag: Some((1, 70.0)), standing: 70.0, ..group };
         let mut sum = slow.clone();
-        assert_eq!(trouble(&sum, [].iter()), None);
+        assert_eq!(reason_for_attention(&sum, [].iter()), None);
         add_reader(&mut sum, &stuck);
         let text = "The group g is stuck in t: an offset has not moved for 70 s";
-        assert_eq!(trouble(&sum, [slow, stuck].iter()).unwrap(), text);
+        assert_eq!(reason_for_attention(&sum, [slow, stuck].iter()).unwrap(), text);
     }
 
     #[test]
     fn a_group_gets_a_word_for_its_progress() {
         let late =
             Reader { topic: "t".to_owned(), members: 1, lag: Some((1200, 700.0)), ..Reader::default() };
-        for (reader, state, words) in [
+        for (reader, state, message) in [
             (Reader { lag: Some((5, 3.0)), growth: 1.0, ..late.clone() }, State::Good, "keeping up"),
             (Reader { growth: -5.0, ..late.clone() }, State::Warn, "catching up in 4 min"),
             (Reader { lag: Some((9, 90.0)), growth: 0.1, ..late.clone() }, State::Plain, "lag is growing"),
@@ -352,7 +356,7 @@ mod tests {
             (Reader { members: 0, ..late.clone() }, State::Plain, "no members"),
             (Reader { lag: None, ..late }, State::Unknown, "lag unknown"),
         ] {
-            assert_eq!(progress(&reader), (state, words.to_owned()));
+            assert_eq!(progress(&reader), (state, message.to_owned()));
         }
     }
 }

@@ -1,10 +1,10 @@
 //! The parts of a page.
 
 use super::chart::Chart;
+use super::display::shown;
 use super::form::Form;
 use super::table::{Cell, Link, State, Table};
 use super::value::Code;
-use super::words::shown;
 
 pub type Facts = Vec<(&'static str, Cell)>;
 
@@ -38,7 +38,7 @@ pub struct Records {
     pub partitions: String,
     pub filter: String,
     pub table: Table,
-    pub troubles: Vec<String>,
+    pub errors: Vec<String>,
     pub progress: String,
     pub percent: Option<i64>,
     pub more: Link,

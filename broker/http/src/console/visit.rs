@@ -7,10 +7,10 @@ use ringlog_client::access::{Operation, Resource};
 use ringlog_client::{Admin, Client};
 use tokio::time::timeout;
 
+use super::display::address;
 use super::host::Console;
 use super::survey::{RANGES, Survey, TimeRange};
 use super::table::{Link, Table};
-use super::words::address;
 use crate::call::Call;
 use crate::describe::cluster;
 use crate::describe::problem::Problem;

@@ -79,7 +79,7 @@ pub enum Outcome {
 
 /// What a dead letter says about its record.
 #[derive(Serialize)]
-pub struct Letter {
+pub struct DeadLetter {
     /// The topic of the record.
     pub topic: String,
     /// The record's partition.
@@ -100,12 +100,12 @@ pub struct Letter {
     pub copy: ConsumedRecord,
 }
 
-impl Letter {
+impl DeadLetter {
     /// `None` if the record is no dead letter of this group.
-    fn of(copy: ConsumedRecord, group: &str) -> Option<Letter> {
+    fn of(copy: ConsumedRecord, group: &str) -> Option<DeadLetter> {
         let text = |name| Some(String::from_utf8_lossy(copy.header(name)?).into_owned());
         text(DEAD_GROUP).filter(|own| own == group)?;
-        Some(Letter {
+        Some(DeadLetter {
             topic: text(DEAD_TOPIC)?,
             partition: text(DEAD_PARTITION)?.parse().ok()?,
             offset: text(DEAD_OFFSET)?.parse().ok()?,
@@ -119,7 +119,7 @@ impl Letter {
 }
 
 /// The dead letters that existed when this reader was opened, one partition after the other.
-pub struct Letters<'a> {
+pub struct DeadLetters<'a> {
     client: &'a Client,
     group: &'a str,
     timer: Timer,
@@ -135,19 +135,19 @@ pub struct Letters<'a> {
     topic_ids: BTreeMap<String, Vec<String>>,
 }
 
-impl<'a> Letters<'a> {
+impl<'a> DeadLetters<'a> {
     /// With `all`, also the dead letters that are decided.
     pub async fn open(
         client: &'a Client,
         group: &'a str,
         all: bool,
         timer: Timer,
-    ) -> Result<Letters<'a>, Problem> {
+    ) -> Result<DeadLetters<'a>, Problem> {
         let admin = client.admin();
         let topic = admin
             .queue_settings(group)
             .await
-            .map_err(worded)?
+            .map_err(with_full_message)?
             .into_iter()
             .find(|(key, _)| key == DEAD_LETTER_TOPIC);
         let Some((_, topic)) = topic.filter(|(_, topic)| !topic.is_empty()) else {
@@ -156,11 +156,11 @@ impl<'a> Letters<'a> {
         };
         let decided = match admin.queue(&marker_of(group)).await {
             Err(error) if has_code(&error, ErrorCode::UnknownGroup) => Vec::new(),
-            found => found.map_err(worded)?,
+            found => found.map_err(with_full_message)?,
         };
         let mut left = BTreeMap::new();
-        for partition in 0..admin.topic(&topic).await.map_err(worded)?.partitions.len() as u32 {
-            let ends = admin.offsets(&topic, partition, Position::Begin).await.map_err(worded)?;
+        for partition in 0..admin.topic(&topic).await.map_err(with_full_message)?.partitions.len() as u32 {
+            let ends = admin.offsets(&topic, partition, Position::Begin).await.map_err(with_full_message)?;
             let first =
                 match decided.iter().find(|one| !all && one.topic == topic && one.partition == partition) {
                     Some(one) if one.start < 0 => {
@@ -171,16 +171,16 @@ impl<'a> Letters<'a> {
             left.extend((first < ends.high_watermark).then_some((partition, (first, ends.high_watermark))));
         }
         let (read, decided, topic_ids) = Default::default();
-        Ok(Letters { client, group, timer, topic, left, reading: None, read, decided, topic_ids })
+        Ok(DeadLetters { client, group, timer, topic, left, reading: None, read, decided, topic_ids })
     }
 
     /// The next dead letter. Its copy keeps a whole batch in memory.
-    pub async fn next(&mut self) -> Result<Option<Letter>, Problem> {
+    pub async fn next(&mut self) -> Result<Option<DeadLetter>, Problem> {
         loop {
-            if let Some(letter) = self.read.find_map(|record| Letter::of(record, self.group)) {
-                return Ok(Some(Letter {
-                    is_orphan: self.is_orphan(&letter).await.map_err(worded)?,
-                    ..letter
+            if let Some(dead_letter) = self.read.find_map(|record| DeadLetter::of(record, self.group)) {
+                return Ok(Some(DeadLetter {
+                    is_orphan: self.is_orphan(&dead_letter).await.map_err(with_full_message)?,
+                    ..dead_letter
                 }));
             }
             let (mut consumer, end) = match self.reading.take() {
@@ -192,11 +192,18 @@ impl<'a> Letters<'a> {
                         .consumer(&self.topic)
                         .partitions([partition])
                         .from(Position::Offset(first));
-                    (builder.offset_reset(OffsetReset::Earliest).build().await.map_err(worded)?, end)
+                    (
+                        builder
+                            .offset_reset(OffsetReset::Earliest)
+                            .build()
+                            .await
+                            .map_err(with_full_message)?,
+                        end,
+                    )
                 }
             };
             let mut batch = match select(pin!(consumer.batches().next()), (self.timer)(READ_WITHIN)).await {
-                Either::Left((Some(batch), _)) => batch.map_err(worded)?,
+                Either::Left((Some(batch), _)) => batch.map_err(with_full_message)?,
                 _ => {
                     return Err(Problem::unavailable(format!(
                         "no dead letter arrived from `{}` in time",
@@ -210,10 +217,10 @@ impl<'a> Letters<'a> {
         }
     }
 
-    async fn is_orphan(&mut self, letter: &Letter) -> Result<bool, AdminError> {
-        if !self.topic_ids.contains_key(&letter.topic) {
+    async fn is_orphan(&mut self, dead_letter: &DeadLetter) -> Result<bool, AdminError> {
+        if !self.topic_ids.contains_key(&dead_letter.topic) {
             let mut ids = Vec::new();
-            match self.client.admin().topic(&letter.topic).await {
+            match self.client.admin().topic(&dead_letter.topic).await {
                 Err(error) if lacks_topic(&error) => {}
                 found => {
                     let TopicInfo { id, config, .. } = found?;
@@ -224,20 +231,20 @@ impl<'a> Letters<'a> {
                     ids.extend([id].into_iter().chain(earlier).map(|id| id.to_string()));
                 }
             }
-            self.topic_ids.insert(letter.topic.clone(), ids);
+            self.topic_ids.insert(dead_letter.topic.clone(), ids);
         }
         let is_other =
-            |id: &String| letter.copy.header(DEAD_TOPIC_ID).is_some_and(|own| own != id.as_bytes());
-        Ok(self.topic_ids[&letter.topic].iter().all(is_other))
+            |id: &String| dead_letter.copy.header(DEAD_TOPIC_ID).is_some_and(|own| own != id.as_bytes());
+        Ok(self.topic_ids[&dead_letter.topic].iter().all(is_other))
     }
 
-    /// Checks that decisions can be stored. Call it before [`Letters::decide`].
+    /// Checks that decisions can be stored. Call it before [`DeadLetters::decide`].
     pub async fn prepare(&mut self) -> Result<(), Problem> {
         self.client
             .admin()
             .create_queue(&marker_of(self.group), &self.topic, Position::Begin)
             .await
-            .map_err(worded)
+            .map_err(with_full_message)
     }
 
     /// Decides about the next `count` dead letters, and stores that, also after an error. For each record it
@@ -252,15 +259,20 @@ impl<'a> Letters<'a> {
         let all = async {
             let (mut seen, mut stored_at) = (BTreeSet::new(), now());
             for _ in 0..count {
-                let Some(letter) = self.next().await? else { break };
+                let Some(dead_letter) = self.next().await? else { break };
                 // A record can have several dead letters, and a worker may be done with it before the next
                 // one.
-                if seen.insert((letter.topic.clone(), letter.is_orphan, letter.partition, letter.offset)) {
+                if seen.insert((
+                    dead_letter.topic.clone(),
+                    dead_letter.is_orphan,
+                    dead_letter.partition,
+                    dead_letter.offset,
+                )) {
                     before()?;
-                    let record = (letter.topic.as_str(), letter.partition, letter.offset);
-                    after(decision.apply(self.client, self.group, record, Some(&letter)).await?);
+                    let record = (dead_letter.topic.as_str(), dead_letter.partition, dead_letter.offset);
+                    after(decision.apply(self.client, self.group, record, Some(&dead_letter)).await?);
                 }
-                self.decided.insert(letter.copy.partition, letter.copy.offset + 1);
+                self.decided.insert(dead_letter.copy.partition, dead_letter.copy.offset + 1);
                 if now() - stored_at > STORED_EVERY {
                     self.store_decisions().await?;
                     stored_at = now();
@@ -273,7 +285,11 @@ impl<'a> Letters<'a> {
 
     async fn store_decisions(&mut self) -> Result<(), Problem> {
         let starts = std::mem::take(&mut self.decided);
-        self.client.admin().reset_queue(&marker_of(self.group), &self.topic, starts).await.map_err(worded)
+        self.client
+            .admin()
+            .reset_queue(&marker_of(self.group), &self.topic, starts)
+            .await
+            .map_err(with_full_message)
     }
 }
 
@@ -285,10 +301,11 @@ pub async fn decide_first(
     count: usize,
     decision: Decision,
 ) -> Result<usize, Problem> {
-    let (mut letters, mut done) = (Letters::open(client, group, false, TOKIO_TIMER).await?, 0);
-    letters.prepare().await?;
+    let mut reader = DeadLetters::open(client, group, false, TOKIO_TIMER).await?;
+    let mut done = 0;
+    reader.prepare().await?;
     let after = |outcome| done += usize::from(outcome == Outcome::Done);
-    letters.decide(count, decision, || Ok::<_, Problem>(()), after).await?;
+    reader.decide(count, decision, || Ok::<_, Problem>(()), after).await?;
     Ok(done)
 }
 
@@ -300,11 +317,11 @@ impl Decision {
         client: &Client,
         group: &str,
         record: (&str, u32, i64),
-        letter: Option<&Letter>,
+        dead_letter: Option<&DeadLetter>,
     ) -> Result<Outcome, Problem> {
         match self {
-            Decision::Redrive(gone) => redrive(client, group, record, letter, gone).await,
-            Decision::Discard => discard(client, group, record, letter).await,
+            Decision::Redrive(gone) => redrive(client, group, record, dead_letter, gone).await,
+            Decision::Discard => discard(client, group, record, dead_letter).await,
         }
     }
 }
@@ -313,12 +330,17 @@ async fn discard(
     client: &Client,
     group: &str,
     (topic, partition, offset): (&str, u32, i64),
-    letter: Option<&Letter>,
+    dead_letter: Option<&DeadLetter>,
 ) -> Result<Outcome, Problem> {
-    let is_done = letter.is_some_and(|letter| letter.is_orphan)
-        || client.admin().discard(group, topic, &[(partition, offset)]).await.map_err(worded)?.is_empty();
+    let is_done = dead_letter.is_some_and(|dead_letter| dead_letter.is_orphan)
+        || client
+            .admin()
+            .discard(group, topic, &[(partition, offset)])
+            .await
+            .map_err(with_full_message)?
+            .is_empty();
     // A record with a dead letter may have been redriven since.
-    match letter {
+    match dead_letter {
         _ if is_done => Ok(Outcome::Done),
         Some(_) => Ok(Outcome::Unchanged),
         None => Err(conflict(format!(
@@ -332,12 +354,17 @@ async fn redrive(
     client: &Client,
     group: &str,
     (topic, partition, offset): (&str, u32, i64),
-    letter: Option<&Letter>,
+    dead_letter: Option<&DeadLetter>,
     gone: Gone,
 ) -> Result<Outcome, Problem> {
-    let is_orphan = letter.is_some_and(|letter| letter.is_orphan);
+    let is_orphan = dead_letter.is_some_and(|dead_letter| dead_letter.is_orphan);
     if !is_orphan
-        && client.admin().redrive(group, topic, &[(partition, offset)]).await.map_err(worded)?.is_empty()
+        && client
+            .admin()
+            .redrive(group, topic, &[(partition, offset)])
+            .await
+            .map_err(with_full_message)?
+            .is_empty()
     {
         return Ok(Outcome::Done);
     }
@@ -353,38 +380,38 @@ async fn redrive(
             one_line(group)
         ))
     };
-    let Some(letter) = letter else { return Err(conflict(missing)) };
+    let Some(dead_letter) = dead_letter else { return Err(conflict(missing)) };
     let copies =
-        letter.copy.header(COPIES).and_then(|text| str::from_utf8(text).ok()?.parse().ok()).unwrap_or(0);
+        dead_letter.copy.header(COPIES).and_then(|text| str::from_utf8(text).ok()?.parse().ok()).unwrap_or(0);
     match gone {
         Gone::Stop => Err(conflict(format!(
             "{missing}; `--gone copy` appends its dead letter to the topic, where other readers get it too, and `--gone skip` gives it up"
         ))),
         Gone::Skip => Ok(Outcome::Skipped(missing)),
-        Gone::Copy if letter.copy.value.is_none() => Err(cannot_copy("its dead letter has no value")),
+        Gone::Copy if dead_letter.copy.value.is_none() => Err(cannot_copy("its dead letter has no value")),
         Gone::Copy if copies >= MAX_REDRIVE_COPIES => {
             Err(cannot_copy(&format!("it was copied {MAX_REDRIVE_COPIES} times")))
         }
         Gone::Copy => {
-            let mut copy = letter.copy.clone();
+            let mut copy = dead_letter.copy.clone();
             copy.headers.retain(|header| !header.name.starts_with("__dlq."));
             let copy = Record::from(copy)
                 .header(COPIES, (copies + 1).to_string())
                 .partition(partition)
                 .timestamp_ms(wall_clock_ms());
-            let producer = client.producer(topic).build().await.map_err(worded)?;
+            let producer = client.producer(topic).build().await.map_err(with_full_message)?;
             let sent = producer.send(copy).await.map_err(|error| Problem {
                 reason: error.to_string(),
                 ..MultiSendError::Send(error).into()
             })?;
-            sent.await.map_err(worded)?;
+            sent.await.map_err(with_full_message)?;
             Ok(Outcome::Done)
         }
     }
 }
 
 /// Converts an error and keeps its whole message, because the command line prints that.
-fn worded(error: impl Display + Into<Problem>) -> Problem {
+fn with_full_message(error: impl Display + Into<Problem>) -> Problem {
     Problem { reason: error.to_string(), ..error.into() }
 }
 

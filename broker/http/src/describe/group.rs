@@ -37,7 +37,7 @@ pub struct PartitionLine {
     pub member: Option<String>,
     /// Why the end is not known.
     #[serde(skip)]
-    pub trouble: Option<String>,
+    pub error: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -114,7 +114,7 @@ pub async fn describe_consumers(
             end: known.map(|(_, end)| *end),
             lag: known.map(|(start, end)| (end - committed.unwrap_or(0).max(*start)).max(0)),
             member: readers.remove(&key),
-            trouble: ends.err(),
+            error: ends.err(),
             topic: key.0,
             partition: key.1,
         }

@@ -283,7 +283,7 @@ mod tests {
         assert_eq!(line(b"\xef\xbb\xbf{}"), Ok("{}".into()));
         assert_eq!(line(b"{}"), Ok("{}".into()));
         for utf_16 in [&b"\xff\xfe{\0"[..], b"\xfe\xff\0{", b"{\0}\0"] {
-            assert!(line(utf_16).is_err_and(|words| words.contains("iconv")));
+            assert!(line(utf_16).is_err_and(|message| message.contains("iconv")));
         }
     }
 

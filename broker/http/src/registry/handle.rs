@@ -82,7 +82,7 @@ impl Registry {
             return Ok(Registry(None));
         }
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let (link, questions) = RegistryLink::new();
+        let (link, from_cores) = RegistryLink::new();
         let log = Log::new(mode == RegistryMode::On, link);
         let (decoder, requests) = Default::default();
         let running =
@@ -93,7 +93,7 @@ impl Registry {
                 log.follow(user).await;
             }
         });
-        runtime.spawn(answer_cores(Arc::clone(&running.log), questions));
+        runtime.spawn(answer_cores(Arc::clone(&running.log), from_cores));
         let thread = thread::Builder::new().name(THREAD.to_owned()).stack_size(STACK_BYTES);
         thread.spawn(move || runtime.block_on(future::pending::<()>()))?;
         Ok(Registry(Some(Arc::new(running))))
@@ -187,8 +187,8 @@ impl Registry {
 }
 
 /// Each request has a task, so that one that waits for the end of `_schemas` delays no other.
-async fn answer_cores(log: Arc<Log>, questions: Receiver<Question>) {
-    while let Some(Question { subject, ids, answer }) = questions.recv().await {
+async fn answer_cores(log: Arc<Log>, from_cores: Receiver<Question>) {
+    while let Some(Question { subject, ids, answer }) = from_cores.recv().await {
         let log = Arc::clone(&log);
         tokio::spawn(async move { answer.send(log.unknown_ids(&subject, ids).await) });
     }

@@ -22,7 +22,7 @@ use ringlog_kafka::{Code, StrBytes};
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::random_u64;
 
-use super::group_questions::described;
+use super::group_admin::described;
 use crate::authorized_operations::allowed_on_group;
 use crate::client::Call;
 use crate::errors::{code_of, refused};

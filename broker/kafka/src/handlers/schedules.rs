@@ -13,7 +13,7 @@ use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::queues::schedule_export;
 use ringlog_kafka::Code;
-use ringlog_kafka::schedules::{Answer, Question, SourceSchedule, decode_questions, encode_answers};
+use ringlog_kafka::schedules::{Answer, ScheduleRequest, SourceSchedule, decode_requests, encode_answers};
 use ringlog_reactor::cold::ColdSort;
 use ringlog_security::access::Rate;
 use ringlog_storage::PartitionId;
@@ -23,18 +23,18 @@ use crate::errors::{code_of, for_readers};
 use crate::leader_epoch::check_epoch;
 
 /// A request for one schedule, with its index and its partition.
-type Located = (usize, Allowed<to::Consume, PartitionId>, Question);
+type Located = (usize, Allowed<to::Consume, PartitionId>, ScheduleRequest);
 
 /// The field of the reply for that of a request. An invalid one gets a single error.
 pub async fn answer(call: &Call, field: Bytes) -> Bytes {
-    let Some(questions) = decode_questions(field) else {
+    let Some(requests) = decode_requests(field) else {
         return encode_answers(&[Err(Code::InvalidRequest.code())]);
     };
-    let mut answers: Vec<Answer> = vec![Err(Code::NotLeaderOrFollower.code()); questions.len()];
+    let mut answers: Vec<Answer> = vec![Err(Code::NotLeaderOrFollower.code()); requests.len()];
     let mut by_core = BTreeMap::<u32, Vec<Located>>::new();
-    for (at, question) in questions.into_iter().enumerate() {
-        match call.locate_by_id(question.partition) {
-            Ok((core, id)) => by_core.entry(core).or_default().push((at, id, question)),
+    for (at, request) in requests.into_iter().enumerate() {
+        match call.locate_by_id(request.partition) {
+            Ok((core, id)) => by_core.entry(core).or_default().push((at, id, request)),
             Err(code) => answers[at] = Err(code.code()),
         }
     }
@@ -58,9 +58,9 @@ pub async fn answer(call: &Call, field: Bytes) -> Bytes {
 /// reply.
 async fn read_here(queues: Rc<Queues>, all: Vec<Located>, mut bytes: usize) -> (Vec<(usize, Answer)>, usize) {
     let mut answers = Vec::new();
-    for (at, id, question) in all {
+    for (at, id, request) in all {
         let most_bytes = MIRROR_FETCH_BYTES.0.saturating_sub(bytes).min(MIRROR_FETCH_BYTES.1);
-        let answer = read_one(&queues, id, question, most_bytes).await.map_err(|code| code.code());
+        let answer = read_one(&queues, id, request, most_bytes).await.map_err(|code| code.code());
         bytes += answer.iter().flatten().map(|schedule| schedule.batches.len()).sum::<usize>();
         answers.push((at, answer));
     }
@@ -70,11 +70,11 @@ async fn read_here(queues: Rc<Queues>, all: Vec<Located>, mut bytes: usize) -> (
 async fn read_one(
     queues: &Queues,
     id: Allowed<to::Consume, PartitionId>,
-    question: Question,
+    request: ScheduleRequest,
     most_bytes: usize,
 ) -> Result<Option<SourceSchedule>, Code> {
     let partition = led(queues.shard(), id).map_err(code_of)?;
-    check_epoch(partition.leader_epoch(), question.leader_epoch)?;
-    let read = schedule_export::read(queues, &partition, question.from, most_bytes).await;
+    check_epoch(partition.leader_epoch(), request.leader_epoch)?;
+    let read = schedule_export::read(queues, &partition, request.from, most_bytes).await;
     read.map_err(|error| for_readers(&error))
 }

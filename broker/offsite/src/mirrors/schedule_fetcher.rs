@@ -9,7 +9,7 @@ use ringlog_broker_base::limits::{MIRROR_FETCH_WAIT, MIRROR_RETRY_AFTER};
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::queues::administration::add_schedule_logs;
 use ringlog_kafka::messages::DescribeProducersRequest;
-use ringlog_kafka::schedules::{Answer, MAX_QUESTIONS, Question, TAG, decode_answers, encode_questions};
+use ringlog_kafka::schedules::{Answer, MAX_REQUESTS, ScheduleRequest, TAG, decode_answers, encode_requests};
 use ringlog_reactor::{Instant, now};
 
 use super::copy::{Copy, SourceLeader};
@@ -61,7 +61,7 @@ impl ScheduleFetcher {
         let has_any = asked.iter().any(|one| one.from != WITHOUT_LOG);
         self.next_at = Some(now() + if has_any { MIRROR_FETCH_WAIT / 2 } else { MIRROR_RETRY_AFTER });
         let mut added = BTreeMap::new();
-        for some in asked.chunks(MAX_QUESTIONS) {
+        for some in asked.chunks(MAX_REQUESTS) {
             let asked_at = now();
             let Some(answers) = ask(link, some).await? else {
                 self.has_none = true;
@@ -77,12 +77,12 @@ impl ScheduleFetcher {
 
 /// Requests the schedules. `None`: the broker does not know this request.
 async fn ask(link: &mut Link, asked: &[Asked<'_>]) -> Result<Option<Vec<Answer>>, String> {
-    let question = |one: &Asked<'_>| Question {
+    let question = |one: &Asked<'_>| ScheduleRequest {
         partition: (one.leader.topic, one.records.partition()),
         leader_epoch: one.leader.epoch,
         from: one.from,
     };
-    let field = encode_questions(asked.iter().map(question));
+    let field = encode_requests(asked.iter().map(question));
     let mut reply =
         link.ask(0..=0, DescribeProducersRequest::default().with_unknown_tagged_field(TAG, field)).await?;
     let Some(field) = reply.unknown_tagged_fields.remove(&TAG) else { return Ok(None) };

@@ -44,10 +44,10 @@ pub fn elect(admin: &Admin, topic: &str, partition: u32, accepts_loss: bool) -> 
                 "all acknowledged records are on the nodes {complete}; start one of them, if that is possible"
             );
         }
-        let words = format!(
+        let message = format!(
             "nothing was changed; to lose all records that node {node} lacks, run `ringlog cluster elect {topic} --partition {partition} --accept-loss`"
         );
-        return Err(Failure::said(words));
+        return Err(Failure::said(message));
     }
     let change = ChangeCluster::ElectUnclean { topic: topic.to_owned(), partition, node };
     block_on(admin.change_cluster(change))?;

@@ -270,8 +270,8 @@ impl Waiting {
         let faults = symptoms.into_iter().filter(|symptom| symptom.is_fault);
         causes.extend(faults.map(|fault| format!("node {}: {}", fault.node, one_line(&fault.message))));
         // The numbers in a symptom, such as its age, change at each look.
-        let words = causes.concat().replace(|letter: char| letter.is_ascii_digit(), "");
-        let said = (words, cluster.nodes.iter().map(|node| node.is_running).collect());
+        let message = causes.concat().replace(|letter: char| letter.is_ascii_digit(), "");
+        let said = (message, cluster.nodes.iter().map(|node| node.is_running).collect());
         if !causes.is_empty() && said != self.said {
             let left = counted(self.left.0 as usize, "partition");
             self.bar.suspend(|| say!("ringlog: waiting for {left}: {}", causes.join("; ")));

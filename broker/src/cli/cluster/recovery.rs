@@ -20,11 +20,11 @@ pub fn run(data: &Path, accepts_loss: bool) -> Result<(), Failure> {
         show(&remains);
     }
     if !accepts_loss && !remains.is_done {
-        let words = format!(
+        let message = format!(
             "nothing was changed; if the disks of other nodes are left, start those nodes instead. To go on with this folder alone, and lose what it lacks, run `ringlog cluster recover --data {} --accept-loss`",
             data.display()
         );
-        return Err(Failure::said(words));
+        return Err(Failure::said(message));
     }
     say!("the folder is a cluster of its own now: start node {node} as always");
     if !others.is_empty() {

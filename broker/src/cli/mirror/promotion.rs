@@ -50,10 +50,10 @@ fn wait(admin: &Admin, name: &str) -> Result<(), Failure> {
             return Err(Failure::said(format!("the promotion of mirror {name} was cancelled")));
         }
         // The numbers change at each look.
-        let words = mirror.waits_for.replace(|letter: char| letter.is_ascii_digit(), "");
-        if began.elapsed() >= SILENT_FOR && !words.is_empty() && words != said {
+        let message = mirror.waits_for.replace(|letter: char| letter.is_ascii_digit(), "");
+        if began.elapsed() >= SILENT_FOR && !message.is_empty() && message != said {
             say!("ringlog: waiting: {}", one_line(&mirror.waits_for));
-            said = words;
+            said = message;
         }
     }
 }

@@ -13,7 +13,7 @@ use super::super::failure::Failure;
 use super::super::output::{Output, counted};
 
 /// At most this many different errors of partitions are printed.
-const MOST_TROUBLES: usize = 20;
+const MOST_ERRORS: usize = 20;
 
 /// Prints one mirror, or all. Fails if one of them has a problem.
 pub fn show(admin: &Admin, name: Option<&str>, json: bool) -> Result<(), Failure> {
@@ -65,7 +65,7 @@ fn write(mirror: &MirrorState, output: &mut Output) -> Result<(), Failure> {
             mirror.topics.iter().map(row),
         )?;
     }
-    let mut notes = Vec::from_iter(problems(mirror).into_iter().map(|words| format!("problem: {words}")));
+    let mut notes = Vec::from_iter(problems(mirror).into_iter().map(|message| format!("problem: {message}")));
     if mirror.topics.is_empty() && notes.is_empty() {
         notes.push(format!("no topic matches `{}` yet; the pattern is for whole names", mirror.spec.topics));
     }
@@ -76,20 +76,20 @@ fn write(mirror: &MirrorState, output: &mut Output) -> Result<(), Failure> {
 
 /// The problems of the mirror, and the errors of its partitions. Many partitions often have the same one.
 fn problems(mirror: &MirrorState) -> Vec<String> {
-    let mut troubles = BTreeMap::<&str, (String, usize)>::new();
+    let mut errors = BTreeMap::<&str, (String, usize)>::new();
     for topic in &mirror.topics {
         for (number, one) in topic.partitions.iter().enumerate().filter(|(_, one)| !one.trouble.is_empty()) {
-            troubles
+            errors
                 .entry(&one.trouble)
                 .or_insert_with(|| (format!("partition {number} of topic {}", topic.name), 0))
                 .1 += 1;
         }
     }
-    let words = troubles.into_iter().take(MOST_TROUBLES).map(|(trouble, (first, count))| match count {
-        1 => format!("{first}: {trouble}"),
-        _ => format!("{first}, and {} more: {trouble}", count - 1),
+    let messages = errors.into_iter().take(MOST_ERRORS).map(|(error, (first, count))| match count {
+        1 => format!("{first}: {error}"),
+        _ => format!("{first}, and {} more: {error}", count - 1),
     });
-    mirror.problems.iter().cloned().chain(words).collect()
+    mirror.problems.iter().cloned().chain(messages).collect()
 }
 
 fn as_json(mirror: &MirrorState) -> Value {
@@ -101,7 +101,7 @@ fn as_json(mirror: &MirrorState) -> Value {
             "source_end": known(one.source_end),
             "lag_ms": one.lag_ms,
             "stopped": one.is_stopped,
-            "trouble": Some(&one.trouble).filter(|words| !words.is_empty()),
+            "trouble": Some(&one.trouble).filter(|message| !message.is_empty()),
         })
     };
     let topic = |topic: &MirroredTopic| {
@@ -122,7 +122,7 @@ fn as_json(mirror: &MirrorState) -> Value {
         },
         "groups": mirror.groups,
         "problems": problems(mirror),
-        "waits_for": Some(&mirror.waits_for).filter(|words| !words.is_empty()),
+        "waits_for": Some(&mirror.waits_for).filter(|message| !message.is_empty()),
         "topics": Vec::from_iter(mirror.topics.iter().map(topic)),
     })
 }

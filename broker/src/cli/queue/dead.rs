@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use jiff::Timestamp;
 use ringlog_broker_base::metadata::group_config::DEAD_LETTER_TOPIC;
 use ringlog_broker_http::describe::dead_letters::{
-    self, Decision, Letter, Letters, NO_TOPIC, Outcome, STORED_EVERY,
+    self, DeadLetter, DeadLetters, Decision, NO_TOPIC, Outcome, STORED_EVERY,
 };
 use ringlog_client::{Client, block_on};
 use ringlog_reactor::escape::one_line;
@@ -149,8 +149,8 @@ pub fn run(args: &QueueArgs) -> Result<(), Failure> {
     }
 }
 
-fn open<'a>(client: &'a Client, group: &'a str, all: bool) -> Result<Letters<'a>, Failure> {
-    block_on(Letters::open(client, group, all, timer)).map_err(|problem| {
+fn open<'a>(client: &'a Client, group: &'a str, all: bool) -> Result<DeadLetters<'a>, Failure> {
+    block_on(DeadLetters::open(client, group, all, timer)).map_err(|problem| {
         if problem.code != NO_TOPIC {
             return problem.into();
         }
@@ -176,19 +176,19 @@ fn timer(time: Duration) -> BoxFuture<'static, ()> {
     })
 }
 
-fn list(mut letters: Letters<'_>, count: Option<usize>, json: bool) -> Result<(), Failure> {
-    let all = std::iter::from_fn(|| block_on(letters.next()).transpose()).take(count.unwrap_or(usize::MAX));
-    let without_copy = |mut letter: Letter| {
+fn list(mut reader: DeadLetters<'_>, count: Option<usize>, json: bool) -> Result<(), Failure> {
+    let all = std::iter::from_fn(|| block_on(reader.next()).transpose()).take(count.unwrap_or(usize::MAX));
+    let without_copy = |mut dead_letter: DeadLetter| {
         // Each of these fields would keep its whole batch in memory.
-        (letter.copy.key, letter.copy.value, letter.copy.headers) = Default::default();
-        letter
+        (dead_letter.copy.key, dead_letter.copy.value, dead_letter.copy.headers) = Default::default();
+        dead_letter
     };
-    let (all, mut output) =
-        (all.map(|letter| letter.map(without_copy)).collect::<Result<Vec<_>, _>>()?, Output::open()?);
+    let all = all.map(|dead_letter| dead_letter.map(without_copy)).collect::<Result<Vec<_>, _>>()?;
+    let mut output = Output::open()?;
     if json {
         return output.write_json(&all);
     }
-    let row = |Letter { topic, partition, offset, deliveries, reason, died_ms, .. }| {
+    let row = |DeadLetter { topic, partition, offset, deliveries, reason, died_ms, .. }| {
         let died = Timestamp::from_millisecond(died_ms).map_or("-".to_owned(), |time| format!("{time:.0}"));
         [died, topic, partition.to_string(), offset.to_string(), deliveries.to_string(), reason]
     };
@@ -225,9 +225,9 @@ fn decide(
             Ok(())
         }),
         true => {
-            let mut letters = open(client, &chosen.name, false)?;
-            block_on(letters.prepare())?;
-            block_on(letters.decide(chosen.count.unwrap_or(usize::MAX), decision, before, after))
+            let mut reader = open(client, &chosen.name, false)?;
+            block_on(reader.prepare())?;
+            block_on(reader.decide(chosen.count.unwrap_or(usize::MAX), decision, before, after))
         }
     };
     say!("{verb} {}", counted(done, "record"));

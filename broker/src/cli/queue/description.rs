@@ -31,9 +31,9 @@ pub fn write(found: &Description, output: &mut Output) -> Result<(), Failure> {
     };
     let head = ["TOPIC", "PARTITION", "START", "READY", "OUT", "DELAYED", "LAG", "OLDEST", "DEAD", "LOST"];
     output.write_table(head, found.partitions.iter().map(row))?;
-    let troubles: BTreeSet<&str> =
+    let errors: BTreeSet<&str> =
         found.partitions.iter().filter_map(|line| line.trouble.as_deref()).collect_cold();
-    output.print(|out| troubles.iter().try_for_each(|trouble| writeln!(out, "warning: {trouble}")))?;
+    output.print(|out| errors.iter().try_for_each(|error| writeln!(out, "warning: {error}")))?;
     if found.settings.is_empty() {
         return Ok(());
     }

@@ -99,10 +99,10 @@ impl Jobs<'_> {
         match block_on(unless_stopped(self.stop, self.admin.queue(self.group))).map_err(stopped_by)? {
             Ok(all) => {
                 let mut own = all.iter().filter(|one| one.topic == self.args.topic);
-                if let Some(trouble) = own.clone().find_map(|one| one.trouble.as_ref())
+                if let Some(error) = own.clone().find_map(|one| one.trouble.as_ref())
                     && !self.has_warned.replace(true)
                 {
-                    say!("ringlog: waiting: {}", one_line(trouble));
+                    say!("ringlog: waiting: {}", one_line(error));
                 }
                 Ok(own.all(|one| one.lag == 0 && one.start >= 0))
             }
@@ -149,7 +149,7 @@ fn run_programs(mut jobs: Jobs<'_>) -> Result<(), Failure> {
             running.retain(|one| !one.is_finished());
             let work = move || {
                 if let Err(failure) = args.program.work(job, &args.format, &args.null) {
-                    say!("ringlog: {}", failure.words());
+                    say!("ringlog: {}", failure.message());
                     stop.raise(Reason::RecordFailed);
                 }
             };

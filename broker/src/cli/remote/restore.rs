@@ -189,7 +189,11 @@ fn wait(admin: &Admin) -> Result<(), Failure> {
         said = status.problems;
         if !restore.obstacles.is_empty() {
             bar.finish_and_clear();
-            restore.obstacles.iter().take(SHOWN_FAULTS).for_each(|words| say!("fault: {}", one_line(words)));
+            restore
+                .obstacles
+                .iter()
+                .take(SHOWN_FAULTS)
+                .for_each(|message| say!("fault: {}", one_line(message)));
             if restore.obstacles.len() > SHOWN_FAULTS {
                 say!("`ringlog remote status` has further faults");
             }

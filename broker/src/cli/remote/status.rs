@@ -29,7 +29,7 @@ pub fn show(admin: &Admin, json: bool) -> Result<(), Failure> {
             )?;
         }
         output.print(|out| {
-            problems.iter().try_for_each(|words| writeln!(out, "problem: {}", one_line(words)))
+            problems.iter().try_for_each(|message| writeln!(out, "problem: {}", one_line(message)))
         })?;
     }
     if problems.is_empty() { Ok(()) } else { Err(Failure::Told(1)) }

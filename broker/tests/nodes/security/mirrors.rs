@@ -3,7 +3,7 @@
 use ringlog_client::{MirrorAction, MirrorSpec};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::DescribeProducersRequest;
-use ringlog_kafka::schedules::{Question, TAG, decode_answers, encode_questions};
+use ringlog_kafka::schedules::{ScheduleRequest, TAG, decode_answers, encode_requests};
 use ringlog_reactor::sleep;
 use ringlog_security::access::Operation::{Alter, Describe, Read, Write};
 
@@ -72,13 +72,14 @@ fn scheduled_records_are_only_given_to_a_user_who_may_read_their_topic() {
             .await
             .unwrap();
         let found = kafka("admin").await.ask(12, &crate::kafka::metadata_of([PAYMENTS.1])).await;
-        let question = Question { partition: (found.topics[0].topic_id, 0), leader_epoch: -1, from: 0 };
+        let question =
+            ScheduleRequest { partition: (found.topics[0].topic_id, 0), leader_epoch: -1, from: 0 };
         let ask = async |field| {
             let request = DescribeProducersRequest::default().with_unknown_tagged_field(TAG, field);
             let mut reply = kafka("alice").await.ask(0, &request).await;
             decode_answers(reply.unknown_tagged_fields.remove(&TAG).unwrap()).unwrap().remove(0)
         };
-        let field = encode_questions([question].into_iter());
+        let field = encode_requests([question].into_iter());
         secured.allow(&[(Describe, PAYMENTS), (Write, PAYMENTS)]).await;
         assert_eq!(ask(field.clone()).await, Err(Code::TopicAuthorizationFailed.code()));
         secured.allow(&[(Read, PAYMENTS)]).await;

@@ -5,11 +5,11 @@ use ringlog_client::access::{Operation, Pattern, Permission, Resource, ResourceK
 use ringlog_security::access::{Host, Name, Rate};
 
 use super::audit;
+use crate::console::display::{self, counted};
 use crate::console::form::{Field, Form, Input, last_word, word};
 use crate::console::table::{Cell, Look, State, Table};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, counted};
 use crate::describe::problem::Problem;
 
 pub async fn page(visit: &Visit) -> Result<Page, Problem> {
@@ -28,7 +28,7 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
                     wish.operation,
                     Resource(wish.resource, &wish.name)
                 );
-                page.blocks.push(Block::Note(state, words::sentence(&text)));
+                page.blocks.push(Block::Note(state, display::sentence(&text)));
             }
             let test = Form::new("Test", "May a user do this?", "test-acl", &[]).fields(rule_fields());
             let test = test
@@ -168,7 +168,8 @@ async fn quotas(visit: &Visit) -> Result<Table, Problem> {
             "remove-quota",
             &[("about", &about)],
         );
-        let unit = if [Rate::Produce, Rate::Consume].contains(rate) { words::byte_rate } else { words::rate };
+        let unit =
+            if [Rate::Produce, Rate::Consume].contains(rate) { display::byte_rate } else { display::rate };
         vec![
             Cell::text(entity.user.to_string()),
             Cell::text(entity.client.to_string()),

@@ -11,10 +11,10 @@ use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_reactor::cold::ColdSort;
 use tokio::time::timeout;
 
+use crate::console::display::{self, record_path, topic_path};
 use crate::console::host::AuditEntry;
 use crate::console::table::{Cell, Link, Look, State, Table};
 use crate::console::visit::Visit;
-use crate::console::words::{self, record_path, topic_path};
 use crate::describe::position::Place;
 use crate::describe::problem::Problem;
 
@@ -23,7 +23,7 @@ const CHANGES: usize = 5;
 
 fn time_cell(entry: &AuditEntry) -> Cell {
     let (time_ms, offset, partition) = entry.place;
-    Cell::text(words::clock(time_ms)).look(Look::Mono).link(record_path(AUDIT_TOPIC, partition, offset))
+    Cell::text(display::clock(time_ms)).look(Look::Mono).link(record_path(AUDIT_TOPIC, partition, offset))
 }
 
 /// Reads the last records of each partition, but none before its offset in `next`. Then sets that offset to
@@ -78,7 +78,7 @@ pub async fn newest(visit: &Visit) -> Result<Table, Problem> {
             Cell::text(&entry.principal),
             Cell::text(&entry.address).look(Look::Dim),
             Cell::text(&entry.action),
-            result.exact(words::shown(&entry.reason)),
+            result.exact(display::shown(&entry.reason)),
             Cell::text(&entry.resource),
         ]
     });

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use ringlog_broker_base::cores::listings::{Listing, SessionLine};
 
 use super::lag::lag_cells;
+use crate::console::display::{self, counted, topic_path};
 use crate::console::table::{Cell, Look, State, Table};
 use crate::console::view::Page;
 use crate::console::visit::Visit;
-use crate::console::words::{self, counted, topic_path};
 use crate::describe::problem::Problem;
 
 /// At most this many filters of a session are shown.
@@ -57,7 +57,7 @@ fn exchanges(listing: &Listing) -> Table {
     listing.bindings.iter().for_each(|binding| *bound.entry(&binding.exchange).or_default() += 1);
     let rows = listing.exchanges.iter().map(|exchange| {
         let count = Cell::number(Some(bound.get(&*exchange.name).copied().unwrap_or(0)));
-        let link = words::address("/console/gateways", &[("tab", "bindings"), ("find", &exchange.name)]);
+        let link = display::address("/console/gateways", &[("tab", "bindings"), ("find", &exchange.name)]);
         vec![
             Cell::text(&exchange.name).link(link),
             Cell::text(&exchange.kind),
@@ -101,7 +101,7 @@ fn sessions(listing: &Listing) -> Table {
                 filters.len().checked_sub(MOST_FILTERS + 1).map(|others| format!("and {} more", others + 1));
             let filters = Vec::from_iter(filters.iter().take(MOST_FILTERS).cloned().chain(more)).join(", ");
             let stays =
-                Cell::figure(Some(*expiry_seconds as f64).filter(|seconds| *seconds > 0.0), words::time);
+                Cell::figure(Some(*expiry_seconds as f64).filter(|seconds| *seconds > 0.0), display::time);
             let client = if *has_will { Cell::text(client).tag("will") } else { Cell::text(client) };
             vec![client, Cell::text(user), state, Cell::number(*node), stays, Cell::text(filters)]
         },

@@ -7,11 +7,11 @@ use ringlog_client::access::{Operation, Resource};
 use ringlog_reactor::cold::ColdCollect;
 
 use super::lag::lag_cells;
+use crate::console::display::{self, address, counted, group_path, record_path, topic_path};
 use crate::console::form::{Field, Form, Input, last_word, word};
 use crate::console::table::{Cell, Link, Look, State, Table};
 use crate::console::view::{Block, ONLY_VERDICT, Page};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, address, counted, group_path, record_path, topic_path};
 use crate::cursor::Cursor;
 use crate::describe::group::{Description, PartitionLine};
 use crate::describe::position;
@@ -32,13 +32,12 @@ pub async fn page(visit: &Visit, group: &Description) -> Result<Page, Problem> {
     let delete = delete.unless(visit.cannot(Operation::Delete, resource).await).unless(in_use);
     let mut page =
         Page { forms: vec![set_offsets(group).unless(cannot_set), delete], ..Page::below("Groups", name) };
-    let troubles: BTreeSet<_> =
-        group.partitions.iter().filter_map(|line| line.trouble.as_deref()).collect_cold();
+    let errors: BTreeSet<_> = group.partitions.iter().filter_map(|line| line.error.as_deref()).collect_cold();
     page.blocks
-        .extend(troubles.into_iter().take(3).map(|why| Block::Note(State::Warn, words::sentence(why))));
+        .extend(errors.into_iter().take(3).map(|why| Block::Note(State::Warn, display::sentence(why))));
     let reader = visit.survey.groups().remove(name);
     let (read, written) = reader.as_ref().and_then(|reader| reader.rates).unzip();
-    let rate = |rate| Cell::figure(rate, words::rate).exact("Records a second, in about the last minute");
+    let rate = |rate| Cell::figure(rate, display::rate).exact("Records a second, in about the last minute");
     let ([state, seconds, _], lag) = (lag_cells(reader.as_ref()), reader.and_then(|reader| reader.lag));
     page.blocks.push(Block::Facts(vec![
         ("Progress", state),
@@ -48,14 +47,14 @@ pub async fn page(visit: &Visit, group: &Description) -> Result<Page, Problem> {
         ("Written", rate(written)),
         ("Members", Cell::number(Some(group.members))),
         ("State", Cell::text(&group.state)),
-        ("Assignor", Cell::text(if group.assignor.is_empty() { words::UNKNOWN } else { &group.assignor })),
+        ("Assignor", Cell::text(if group.assignor.is_empty() { display::UNKNOWN } else { &group.assignor })),
     ]));
     if let Some((records, seconds)) = lag {
         let history = visit.survey.history(Subject::Group(name.to_owned()), visit.range()).await;
-        let left = history.amounts("Records left", words::count, &[("", 0, |slot| slot.lag_records)]);
+        let left = history.amounts("Records left", display::count, &[("", 0, |slot| slot.lag_records)]);
         page.blocks.push(Block::Charts(vec![
-            history.lag("Lag").now(Some(seconds), words::time),
-            left.now(Some(records as f64), words::count),
+            history.lag("Lag").now(Some(seconds), display::time),
+            left.now(Some(records as f64), display::count),
         ]));
     }
     page.add(visit.arranged(partitions(group))?);

@@ -4,10 +4,10 @@ use ringlog_broker_base::limits::CONSOLE_ANSWER_WITHIN;
 
 use super::lag::{kind_cell, lag_cells, name_cell};
 use super::{group, queue};
+use crate::console::display::{counted, topic_path};
 use crate::console::table::{Cell, Look, State, Table};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{counted, topic_path};
 use crate::describe;
 use crate::describe::group::Described;
 use crate::describe::problem::Problem;

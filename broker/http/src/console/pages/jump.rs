@@ -1,10 +1,10 @@
 //! Finds a topic, a group, a subject or a record by its name.
 
 use super::schemas::subject_path;
+use crate::console::display::{group_path, record_path, topic_path};
 use crate::console::table::{Cell, Look, Table};
 use crate::console::view::{ONLY_VERDICT, Page};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{group_path, record_path, topic_path};
 use crate::describe;
 use crate::describe::problem::Problem;
 

@@ -1,8 +1,8 @@
 //! The cells that tables of groups share.
 
+use crate::console::display::{self, group_path};
 use crate::console::table::{Cell, Look};
 use crate::console::verdict::progress;
-use crate::console::words::{self, group_path};
 use crate::figures::Reader;
 
 pub fn name_cell(name: &str) -> Cell {
@@ -19,8 +19,8 @@ pub fn lag_cells(reader: Option<&Reader>) -> [Cell; 3] {
     let uncommitted = reader.map(|reader| reader.uncommitted).filter(|records| *records > 0);
     let records = lag.map(|(records, _)| records).or(uncommitted);
     [
-        state.map_or(Cell::figure(None, words::count), |(state, words)| Cell::state(state, &words)),
-        Cell::figure(lag.map(|(_, seconds)| seconds), words::time),
-        Cell::figure(records.map(|records| records as f64), words::count),
+        state.map_or(Cell::figure(None, display::count), |(state, label)| Cell::state(state, &label)),
+        Cell::figure(lag.map(|(_, seconds)| seconds), display::time),
+        Cell::figure(records.map(|records| records as f64), display::count),
     ]
 }

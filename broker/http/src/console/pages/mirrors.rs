@@ -3,11 +3,11 @@
 use ringlog_client::{MirrorStage, MirrorState, MirroredTopic};
 use ringlog_reactor::cold::ColdSort;
 
+use crate::console::display::{self, counted, topic_path};
 use crate::console::table::{Cell, State, Table};
 use crate::console::verdict::MIRROR_LATE;
 use crate::console::view::Block;
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, counted, topic_path};
 
 /// At most this many topics of a mirror are shown, the worst ones first.
 const MOST_TOPICS: usize = 50;
@@ -22,7 +22,7 @@ pub async fn blocks(visit: &Visit) -> Vec<Block> {
     };
     let of_mirror = |mirror: &MirrorState| {
         let note = |state, text: &String| {
-            Block::Note(state, words::sentence(&format!("Mirror {}: {text}", mirror.name)))
+            Block::Note(state, display::sentence(&format!("Mirror {}: {text}", mirror.name)))
         };
         let waits =
             Some(&mirror.waits_for).filter(|text| !text.is_empty()).map(|text| note(State::Plain, text));
@@ -41,9 +41,9 @@ fn table(mirror: &MirrorState) -> Table {
     topics.sort_cold_by_key(|topic| std::cmp::Reverse(lag_ms(topic)));
     let rows = topics.into_iter().take(MOST_TOPICS).map(|topic| {
         let seconds = lag_ms(topic) as f64 / 1000.0;
-        let troubled =
+        let failing =
             topic.partitions.iter().filter(|one| !one.trouble.is_empty()).max_by_key(|one| one.is_stopped);
-        let state = match troubled {
+        let state = match failing {
             Some(one) => Cell::state(State::Warn, if one.is_stopped { "stopped" } else { "waiting" })
                 .exact(&one.trouble),
             None if mirror.stage != MirrorStage::Running => Cell::state(State::Plain, mirror.stage.word()),
@@ -55,7 +55,7 @@ fn table(mirror: &MirrorState) -> Table {
             Cell::text(&topic.name).link(topic_path(&topic.name)),
             Cell::number(Some(topic.partitions.len())),
             Cell::number(topic.lag()),
-            Cell::figure(Some(seconds), words::time),
+            Cell::figure(Some(seconds), display::time),
             state,
         ]
     });

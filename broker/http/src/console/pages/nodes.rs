@@ -6,16 +6,16 @@ use ringlog_client::access::{Operation, Resource};
 use ringlog_reactor::cold::ColdSort;
 
 use super::{mirrors, remote};
+use crate::console::display::{self, address, counted, topic_path};
 use crate::console::form::Form;
 use crate::console::survey::Survey;
 use crate::console::table::{Cell, Look, State, Table};
 use crate::console::verdict::{disk_state, node_link};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, address, counted, topic_path};
 use crate::describe::cluster::{NodeState, NodeStatus, Status};
 use crate::describe::problem::Problem;
-use crate::figures::{Client, Present, Question, Subject, quantile};
+use crate::figures::{Client, FiguresRequest, Present, Subject, quantile};
 
 fn state_cell(node: &NodeStatus) -> Cell {
     let state = match node.state {
@@ -29,10 +29,10 @@ fn state_cell(node: &NodeStatus) -> Cell {
 
 fn disk_cell(figures: Option<&Present>) -> Cell {
     let Some(((used, state), disk)) = figures.and_then(|node| disk_state(node).zip(node.disk)) else {
-        return Cell::figure(None, words::percent);
+        return Cell::figure(None, display::percent);
     };
-    let [free, total] = [disk.free_bytes, disk.total_bytes].map(|bytes| words::bytes(bytes as f64));
-    Cell::figure(Some(used), words::percent).meter(used, state).exact(format!("{free} of {total} are free"))
+    let [free, total] = [disk.free_bytes, disk.total_bytes].map(|bytes| display::bytes(bytes as f64));
+    Cell::figure(Some(used), display::percent).meter(used, state).exact(format!("{free} of {total} are free"))
 }
 
 fn drain(node: &NodeStatus) -> Form {
@@ -53,7 +53,7 @@ pub fn table(status: &Status, survey: &Survey, refusal: Option<Option<String>>) 
     let rows = status.nodes.iter().map(|node| {
         let (figures, link) = (survey.figures.get(&node.node), node_link(node.node));
         let known = |count: u32| Cell::number(status.controller.map(|_| count));
-        let mut cores = Cell::figure(figures.map(|node| f64::from(node.now.busy)), words::percent)
+        let mut cores = Cell::figure(figures.map(|node| f64::from(node.now.busy)), display::percent)
             .exact("The busiest core");
         if let Some(figures) = figures.filter(|figures| !figures.cores.is_empty()) {
             cores.look = Look::Bars(figures.cores.iter().map(|busy| (busy * 100.0).ceil() as u8).collect());
@@ -68,7 +68,7 @@ pub fn table(status: &Status, survey: &Survey, refusal: Option<Option<String>>) 
             known(node.out_of_sync),
             cores,
             disk_cell(figures),
-            Cell::figure(figures.and_then(|node| quantile(&node.now.syncs, 0.5)), words::latency)
+            Cell::figure(figures.and_then(|node| quantile(&node.now.syncs, 0.5)), display::latency)
                 .exact("The median of a synced write"),
         ];
         row.extend(refusal.clone().map(|refusal| Cell::form(drain(node).unless(refusal))));
@@ -91,11 +91,11 @@ pub async fn list(visit: &Visit) -> Result<Page, Problem> {
         let level =
             soon(visit.admin.upgrade(UpgradeAction::Describe)).await.ok().map(|upgrade| upgrade.level);
         let survives =
-            status.health.survives.map_or(words::UNKNOWN.to_owned(), |count| counted(count, "node"));
+            status.health.survives.map_or(display::UNKNOWN.to_owned(), |count| counted(count, "node"));
         page.blocks.push(Block::Facts(vec![
             (
                 "Survives the loss of",
-                Cell::text(survives).exact(words::sentence(&status.health.survives_because)),
+                Cell::text(survives).exact(display::sentence(&status.health.survives_because)),
             ),
             (
                 "Leader of the quorum",
@@ -154,20 +154,20 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
     let symptoms = status.health.symptoms.iter().flatten().filter(|symptom| symptom.node == node.node);
     let notes =
         symptoms.map(|symptom| &symptom.message).chain(figures.into_iter().flat_map(|node| &node.alarms));
-    page.blocks.extend(notes.map(|text| Block::Note(State::Warn, words::sentence(text))));
+    page.blocks.extend(notes.map(|text| Block::Note(State::Warn, display::sentence(text))));
     let certificate = figures.and_then(|node| node.certificates.iter().map(|(.., end)| *end).min());
     let mut facts = vec![
         ("State", state_cell(node)),
         ("Address", Cell::text(&node.address)),
-        ("Version", Cell::text(figures.map_or(words::UNKNOWN, |node| &node.version))),
-        ("Running for", Cell::figure(figures.map(|node| node.uptime), words::time)),
+        ("Version", Cell::text(figures.map_or(display::UNKNOWN, |node| &node.version))),
+        ("Running for", Cell::figure(figures.map(|node| node.uptime), display::time)),
         ("Cores", Cell::number(Some(node.shards))),
         ("Disk", disk_cell(figures)),
     ];
     let places = [("Rack", &node.rack), ("Machine", &node.machine)];
     facts.extend(places.into_iter().filter_map(|(kind, name)| Some((kind, Cell::text(name.as_ref()?)))));
     facts.extend(certificate.map(|end| {
-        ("Certificates valid until", Cell::text(words::moment(end).split('T').next().unwrap_or_default()))
+        ("Certificates valid until", Cell::text(display::moment(end).split('T').next().unwrap_or_default()))
     }));
     page.blocks.push(Block::Facts(facts));
     if let Some(Present { now, .. }) = figures {
@@ -175,17 +175,17 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
             visit.survey.histories(vec![Subject::Node], visit.range(), Some(node.node)).await.remove(0);
         let traffic = history.amounts(
             "Traffic",
-            words::byte_rate,
+            display::byte_rate,
             &[("in", 0, |slot| slot.bytes_in), ("out", 1, |slot| slot.bytes_out)],
         );
-        let busy = history.amounts("Busiest core", words::percent, &[("", 0, |slot| slot.busy)]);
+        let busy = history.amounts("Busiest core", display::percent, &[("", 0, |slot| slot.busy)]);
         page.blocks.push(Block::Charts(vec![
-            traffic.now(Some(f64::from(now.bytes_in)), words::byte_rate),
-            busy.now(Some(f64::from(now.busy)), words::percent),
+            traffic.now(Some(f64::from(now.bytes_in)), display::byte_rate),
+            busy.now(Some(f64::from(now.busy)), display::percent),
             history
                 .latencies("Acknowledgement", |slot| &slot.acks)
-                .now(quantile(&now.acks, 0.99), words::latency),
-            history.latencies("fsync", |slot| &slot.syncs).now(quantile(&now.syncs, 0.99), words::latency),
+                .now(quantile(&now.acks, 0.99), display::latency),
+            history.latencies("fsync", |slot| &slot.syncs).now(quantile(&now.syncs, 0.99), display::latency),
         ]));
     }
     Ok(page)
@@ -193,7 +193,7 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
 
 pub async fn clients(visit: &Visit) -> Result<Page, Problem> {
     visit.needs(Operation::Describe, Resource::CLUSTER).await?;
-    let all = visit.survey.ask::<Vec<Client>>(&Question::Clients).await;
+    let all = visit.survey.ask::<Vec<Client>>(&FiguresRequest::Clients).await;
     let mut all = Vec::from_iter(
         all.iter().flat_map(|(node, clients)| clients.iter().map(move |client| (node, client))),
     );
@@ -206,8 +206,8 @@ pub async fn clients(visit: &Visit) -> Result<Page, Problem> {
             Cell::text(&client.listener).look(Look::Dim),
             Cell::number(Some(*node)),
             Cell::number(Some(client.connections)),
-            Cell::figure(Some(f64::from(client.bytes_in)), words::byte_rate),
-            Cell::figure(Some(f64::from(client.bytes_out)), words::byte_rate),
+            Cell::figure(Some(f64::from(client.bytes_in)), display::byte_rate),
+            Cell::figure(Some(f64::from(client.bytes_out)), display::byte_rate),
         ]
     });
     let columns = ["*Client", "User", "Address", "Listener", "#Node", "#Connections", "#In", "#Out"];

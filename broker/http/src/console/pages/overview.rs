@@ -4,10 +4,10 @@
 use ringlog_reactor::cold::ColdSort;
 
 use super::{audit, groups, lag, nodes, topics};
+use crate::console::display::{self, counted, topic_path};
 use crate::console::table::{Cell, Link, Table};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, counted, topic_path};
 use crate::describe::problem::Problem;
 use crate::figures::{Subject, quantile};
 
@@ -33,17 +33,17 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
         let value = |value: f32| Some(f64::from(value));
         page.blocks.push(Block::Charts(vec![
             history
-                .amounts("In", words::byte_rate, &[("", 0, |slot| slot.bytes_in)])
-                .now(value(now.bytes_in), words::byte_rate),
+                .amounts("In", display::byte_rate, &[("", 0, |slot| slot.bytes_in)])
+                .now(value(now.bytes_in), display::byte_rate),
             history
-                .amounts("Out", words::byte_rate, &[("", 1, |slot| slot.bytes_out)])
-                .now(value(now.bytes_out), words::byte_rate),
+                .amounts("Out", display::byte_rate, &[("", 1, |slot| slot.bytes_out)])
+                .now(value(now.bytes_out), display::byte_rate),
             history
                 .latencies("Acknowledgement", |slot| &slot.acks)
-                .now(quantile(&now.acks, 0.99), words::latency),
+                .now(quantile(&now.acks, 0.99), display::latency),
             history
                 .lag("Lag of running groups")
-                .now(value(now.lag_seconds).filter(|_| survey.knows_all_groups()), words::time),
+                .now(value(now.lag_seconds).filter(|_| survey.knows_all_groups()), display::time),
         ]));
     }
     if let Ok(status) = &survey.status {
@@ -68,8 +68,8 @@ async fn busiest(visit: &Visit, mut names: Vec<String>) -> Table {
         vec![
             Cell::text(name).link(topic_path(name)),
             rate,
-            Cell::figure(records, words::rate),
-            Cell::figure(size, words::bytes),
+            Cell::figure(records, display::rate),
+            Cell::figure(size, display::bytes),
         ]
     });
     let table = Table::new("Busiest topics", &["*Topic", "#In", "#Records", "#Size"], rows);

@@ -6,18 +6,18 @@ use ringlog_client::access::{Operation, Resource};
 use ringlog_reactor::cold::ColdCollect;
 
 use super::lag::lag_cells;
+use crate::console::display::{self, counted, record_path, topic_path};
 use crate::console::form::{Field, Form, last_word};
 use crate::console::table::{Cell, Look, State, Table};
 use crate::console::view::{Block, Page};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, counted, record_path, topic_path};
-use crate::describe::dead_letters::{Letters, NO_TOPIC, TOKIO_TIMER};
+use crate::describe::dead_letters::{DeadLetters, NO_TOPIC, TOKIO_TIMER};
 use crate::describe::problem::Problem;
 use crate::describe::queue::{Description, Line};
 use crate::figures::Subject;
 
 /// The oldest dead letters that are listed.
-const MOST_LETTERS: usize = 100;
+const MOST_DEAD_LETTERS: usize = 100;
 
 pub async fn page(visit: &Visit, queue: &Description) -> Result<Page, Problem> {
     let (name, resource) = (&*queue.name, Resource::group(&queue.name));
@@ -39,10 +39,10 @@ pub async fn page(visit: &Visit, queue: &Description) -> Result<Page, Problem> {
         delete.unless(visit.cannot(Operation::Delete, resource).await),
     ];
     let mut page = Page { forms, ..Page::below("Groups", name) };
-    let troubles: BTreeSet<_> =
+    let errors: BTreeSet<_> =
         queue.partitions.iter().filter_map(|line| line.trouble.as_deref()).collect_cold();
     page.blocks
-        .extend(troubles.into_iter().take(3).map(|why| Block::Note(State::Warn, words::sentence(why))));
+        .extend(errors.into_iter().take(3).map(|why| Block::Note(State::Warn, display::sentence(why))));
     let sum = |figure: fn(&Line) -> u64| {
         queue.partitions.iter().map(|line| (line.start >= 0).then(|| figure(line))).sum::<Option<u64>>()
     };
@@ -64,19 +64,19 @@ pub async fn page(visit: &Visit, queue: &Description) -> Result<Page, Problem> {
             ("delayed", 2, |slot| slot.delayed),
         ];
         let jobs = history
-            .amounts("Jobs that are not done", words::count, &parts)
-            .now(Some(records as f64), words::count);
+            .amounts("Jobs that are not done", display::count, &parts)
+            .now(Some(records as f64), display::count);
         page.blocks.push(Block::Charts(vec![
             jobs,
-            history.lag("Age of the oldest job").now(Some(seconds), words::time),
+            history.lag("Age of the oldest job").now(Some(seconds), display::time),
         ]));
     }
     page.add(visit.arranged(partitions(queue))?);
-    page.blocks.push(match soon(letters(visit, name)).await {
+    page.blocks.push(match soon(dead_letter_table(visit, name)).await {
         Ok(table) => Block::Table(table),
         Err(problem) => Block::Note(
             if problem.code == NO_TOPIC { State::Plain } else { State::Unknown },
-            words::sentence(&problem.reason),
+            display::sentence(&problem.reason),
         ),
     });
     let settings = queue.settings.iter().map(|(key, value)| {
@@ -91,7 +91,7 @@ pub async fn page(visit: &Visit, queue: &Description) -> Result<Page, Problem> {
 fn partitions(queue: &Description) -> Table {
     let rows = queue.partitions.iter().map(|line| {
         let count = |count: u64| Cell::number((line.start >= 0).then_some(count));
-        let oldest = Cell::figure(line.oldest_ms.map(words::age), words::time);
+        let oldest = Cell::figure(line.oldest_ms.map(display::age), display::time);
         vec![
             Cell::text(&line.topic).link(topic_path(&line.topic)),
             Cell::number(Some(line.partition)),
@@ -111,18 +111,19 @@ fn partitions(queue: &Description) -> Table {
     Table::new(&counted(queue.partitions.len(), "partition"), &columns, rows)
 }
 
-async fn letters(visit: &Visit, name: &str) -> Result<Table, Problem> {
-    let (mut letters, mut rows) = (Letters::open(&visit.client, name, false, TOKIO_TIMER).await?, Vec::new());
-    while rows.len() < MOST_LETTERS
-        && let Some(letter) = letters.next().await?
+async fn dead_letter_table(visit: &Visit, name: &str) -> Result<Table, Problem> {
+    let mut reader = DeadLetters::open(&visit.client, name, false, TOKIO_TIMER).await?;
+    let mut rows = Vec::new();
+    while rows.len() < MOST_DEAD_LETTERS
+        && let Some(dead_letter) = reader.next().await?
     {
-        let (place, copy) =
-            (format!("{}/{}/{}", letter.topic, letter.partition, letter.offset), &letter.copy);
+        let place = format!("{}/{}/{}", dead_letter.topic, dead_letter.partition, dead_letter.offset);
+        let copy = &dead_letter.copy;
         rows.push(vec![
             Cell::text(place).link(record_path(&copy.topic, copy.partition, copy.offset)),
-            Cell::text(words::clock(letter.died_ms)).look(Look::Mono),
-            Cell::number(Some(letter.deliveries)),
-            Cell::text(&letter.reason),
+            Cell::text(display::clock(dead_letter.died_ms)).look(Look::Mono),
+            Cell::number(Some(dead_letter.deliveries)),
+            Cell::text(&dead_letter.reason),
         ]);
     }
     let refusal = visit.cannot(Operation::Read, Resource::group(name)).await;
@@ -140,7 +141,7 @@ async fn letters(visit: &Visit, name: &str) -> Result<Table, Problem> {
         form("Redrive", "The records become ready again, in this queue only."),
         form("Discard", "No worker gets these records again.").dangerous(),
     ];
-    let foot = if rows.len() == MOST_LETTERS {
+    let foot = if rows.len() == MOST_DEAD_LETTERS {
         "These are the first ones. `ringlog queue dead` lists all."
     } else {
         ""

@@ -3,13 +3,13 @@
 use ringlog_client::ConsumedRecord;
 use ringlog_client::access::{Operation, Resource};
 
+use crate::console::display::{self, counted, record_path, shown, topic_path};
 use crate::console::form::{Field, Form, Input, word};
 use crate::console::table::{Cell, Link, State};
 use crate::console::transactions;
 use crate::console::value::{Code, SHOWN_BYTES, preview};
 use crate::console::view::{Block, ONLY_VERDICT, Page, Record};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, counted, record_path, shown, topic_path};
 use crate::describe::problem::Problem;
 use crate::read;
 
@@ -31,18 +31,18 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
         );
         page.blocks.push(Block::Note(State::Plain, why));
     }
-    let size = Cell::figure(record.value.as_ref().map(|value| value.len() as f64), words::bytes);
+    let size = Cell::figure(record.value.as_ref().map(|value| value.len() as f64), display::bytes);
     let download = format!("/api/v1/topics/{topic}/partitions/{partition}/records/{offset}");
     let mut facts = vec![
         (
             "Time (UTC)",
-            Cell::text(words::clock(record.timestamp_ms)).exact(words::moment(record.timestamp_ms)),
+            Cell::text(display::clock(record.timestamp_ms)).exact(display::moment(record.timestamp_ms)),
         ),
-        ("Age", Cell::figure(Some(words::age(record.timestamp_ms)), words::time)),
+        ("Age", Cell::figure(Some(display::age(record.timestamp_ms)), display::time)),
         ("Download the value", if record.value.is_some() { size.link(download) } else { size }),
     ];
     for mark in transactions::marks(&visit.client, topic, vec![(partition, offset)]).await.into_values() {
-        let (word, meaning) = mark.words();
+        let (word, meaning) = mark.label();
         facts.push(("Transaction", Cell::state(State::Warn, word).exact(meaning)));
     }
     let mut parts = vec![

@@ -10,12 +10,12 @@ use ringlog_client::access::{Operation, Resource};
 use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use ringlog_reactor::units::grouped;
 
+use crate::console::display::{self, address, counted, record_path, topic_path};
 use crate::console::search::{Found, PAGE, Row, Search};
 use crate::console::table::{Cell, Link, Look, Table};
 use crate::console::transactions::{self, Mark};
 use crate::console::view::Records;
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, address, counted, record_path, topic_path};
 use crate::cursor::Cursor;
 use crate::describe::position::{self, Place};
 use crate::describe::problem::Problem;
@@ -33,7 +33,7 @@ pub async fn find(visit: &Visit, topic: &Description) -> Result<Records, Problem
     match search(visit, topic, &mut list).await {
         // The form stays, with what was typed.
         Err(problem) if problem.code == "invalid_request" => {
-            list.troubles.push(words::sentence(&problem.reason))
+            list.errors.push(display::sentence(&problem.reason))
         }
         searched => searched?,
     }
@@ -61,7 +61,7 @@ async fn search(visit: &Visit, topic: &Description, list: &mut Records) -> Resul
         left,
     };
     let found = search.run().await?;
-    list.troubles.extend(found.troubles.iter().map(|trouble| words::sentence(trouble)));
+    list.errors.extend(found.errors.iter().map(|error| display::sentence(error)));
 
     if search.is_backward && !ends.is_empty() {
         // A partition that is without a leader for a moment keeps its place.
@@ -89,7 +89,7 @@ async fn show(visit: &Visit, search: &Search<'_>, found: Found, list: &mut Recor
     let number = |name| visit.text(name).parse::<u32>().map_or(0, i64::from);
     let (seen, matches) = (number("seen") + found.seen, number("found") + found.rows.len() as i64);
     if !visit.text("after").is_empty() && left > 0 {
-        list.troubles.push(format!("The live view has skipped {}.", counted(left, "record")));
+        list.errors.push(format!("The live view has skipped {}.", counted(left, "record")));
     } else if left > 0 {
         let edge = |edge: fn(&Range<i64>) -> i64| {
             cursor_text(id, search.left.iter().map(|(at, left)| (*at, edge(left))).collect_cold())
@@ -98,7 +98,7 @@ async fn show(visit: &Visit, search: &Search<'_>, found: Found, list: &mut Recor
         let counts = [seen, matches].map(|count| count.to_string());
         let is_in_one_go = seen / CONSOLE_SEARCH_RECORDS == number("seen") / CONSOLE_SEARCH_RECORDS;
         list.is_unfinished = is_in_one_go && matches / PAGE as i64 == number("found") / PAGE as i64;
-        let words = if search.filter.is_some() {
+        let label = if search.filter.is_some() {
             "Go on"
         } else if search.is_backward {
             "Older"
@@ -106,7 +106,7 @@ async fn show(visit: &Visit, search: &Search<'_>, found: Found, list: &mut Recor
             "Newer"
         };
         list.more = Link::new(
-            words,
+            label,
             link(list, &[("low", &low), ("high", &high), ("seen", &counts[0]), ("found", &counts[1])]),
         );
     }
@@ -119,10 +119,10 @@ async fn show(visit: &Visit, search: &Search<'_>, found: Found, list: &mut Recor
         None if left == 0 => (counted(matches, "record"), None),
         None => (format!("{} of up to {all} records", grouped(matches as u64)), None),
     };
-    let download = |(words, format)| {
+    let download = |(label, format)| {
         let from = if search.is_backward { "" } else { &list.from };
         Link::new(
-            words,
+            label,
             address(
                 &format!("/console/download/{name}"),
                 &[
@@ -141,7 +141,7 @@ async fn show(visit: &Visit, search: &Search<'_>, found: Found, list: &mut Recor
     list.table = match (&search.filter, left) {
         (Some(_), 1..) => table.or("No record has matched so far.", ""),
         (Some(_), _) => table.or("No record matches.", ""),
-        (None, _) if !search.is_backward || !list.troubles.is_empty() => {
+        (None, _) if !search.is_backward || !list.errors.is_empty() => {
             table.or("There is no record to show from here on.", "")
         }
         (None, _) => table.or("There are no records here.", format!("echo hello | ringlog produce {name}")),
@@ -164,14 +164,14 @@ fn chosen(topic: &Description, list: &mut Records) -> Result<Offsets, Problem> {
         lines.iter().filter_map(|line| Some((line.partition, line.start_offset?..line.end_offset?))),
     );
     if known.len() < lines.len() {
-        list.troubles.push(format!(
+        list.errors.push(format!(
             "Left out, because no leader answers: {}.",
             counted(lines.len() - known.len(), "partition")
         ));
     }
     known.sort_cold_by_key(|(_, offsets)| offsets.is_empty());
     if known.get(MAX_CONSOLE_PARTITIONS).is_some_and(|(_, offsets)| !offsets.is_empty()) {
-        list.troubles.push(format!("Only the first {MAX_CONSOLE_PARTITIONS} partitions with records are read. Name others in the form."));
+        list.errors.push(format!("Only the first {MAX_CONSOLE_PARTITIONS} partitions with records are read. Name others in the form."));
     }
     Ok(known.into_iter().take(MAX_CONSOLE_PARTITIONS).collect_cold())
 }
@@ -222,12 +222,12 @@ async fn left(
 fn table(topic: &str, rows: Vec<Row>, marks: &BTreeMap<(u32, i64), Mark>) -> Table {
     let rows = rows.into_iter().map(|row| {
         let link = record_path(topic, row.partition, row.offset);
-        let (tag, meaning) = marks.get(&(row.partition, row.offset)).map_or(("", ""), |mark| mark.words());
+        let (tag, meaning) = marks.get(&(row.partition, row.offset)).map_or(("", ""), |mark| mark.label());
         let data = |(text, is_text): (String, bool)| {
             Cell::shown(text).look(if is_text { Look::Text } else { Look::Dim })
         };
         vec![
-            Cell::text(words::clock(row.time_ms)).exact(words::moment(row.time_ms)).link(&link),
+            Cell::text(display::clock(row.time_ms)).exact(display::moment(row.time_ms)).link(&link),
             Cell::text(row.partition.to_string()).look(Look::Dim),
             Cell::text(row.offset.to_string()).look(Look::Dim),
             data(row.key),

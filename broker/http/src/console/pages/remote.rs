@@ -7,10 +7,10 @@ use ringlog_reactor::cold::ColdSort;
 use ringlog_reactor::units::period;
 use ringlog_reactor::wall_clock_ms;
 
+use crate::console::display::{self, counted, topic_path};
 use crate::console::table::{Cell, State, Table};
 use crate::console::view::Block;
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, counted, topic_path};
 
 /// At most this many topics are shown, those that need attention first.
 const MOST_TOPICS: usize = 50;
@@ -27,7 +27,7 @@ pub async fn blocks(visit: &Visit) -> Vec<Block> {
     };
     let problems = status.problems_at(wall_clock_ms()).into_iter();
     let notes =
-        problems.map(|text| Block::Note(State::Warn, words::sentence(&format!("Object store: {text}"))));
+        problems.map(|text| Block::Note(State::Warn, display::sentence(&format!("Object store: {text}"))));
     [Block::Table(table(&status))].into_iter().chain(notes).collect()
 }
 
@@ -39,7 +39,7 @@ fn row(topic: &RemoteTopic) -> Vec<Cell> {
         "paused" => Cell::state(State::Plain, "paused"),
         other => Cell::state(State::Unknown, other),
     };
-    let bytes = |bytes: u64| Cell::figure(topic.is_copied.then_some(bytes as f64), words::bytes);
+    let bytes = |bytes: u64| Cell::figure(topic.is_copied.then_some(bytes as f64), display::bytes);
     vec![
         Cell::text(&topic.name).link(topic_path(&topic.name)),
         bytes(topic.remote_bytes),
@@ -54,7 +54,7 @@ fn table(status: &RemoteStatus) -> Table {
     topics.sort_cold_by_key(|topic| {
         Reverse((topic.due_ms >= UPLOAD_LATE_MS, !topic.is_copied, topic.remote_bytes))
     });
-    let age = |ms: i64| words::time(words::age(ms));
+    let age = |ms: i64| display::time(display::age(ms));
     let foot = match (&status.restore, status.exact_point_ms) {
         (Some(restore), _) => {
             format!("A restore goes on, and has {} left.", counted(restore.partitions, "partition"))

@@ -5,12 +5,12 @@ use std::collections::HashSet;
 use axum::http::StatusCode;
 use ringlog_schemas::registry::Version;
 
+use crate::console::display::{address, counted, in_path};
 use crate::console::form::{Field, Form, Input, word};
 use crate::console::table::{Cell, Look, State, Table};
 use crate::console::value::Code;
 use crate::console::view::{Block, ONLY_VERDICT, Page};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{address, counted, in_path};
 use crate::describe::problem::Problem;
 
 pub fn subject_path(subject: &str, version: Option<i32>) -> String {

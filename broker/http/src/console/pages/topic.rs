@@ -4,11 +4,11 @@ use ringlog_broker_base::metadata::topic_config::{REPLICAS, describe_settings};
 use ringlog_client::access::{Operation, Resource, ResourceKind};
 
 use super::{access, groups, record, records, schemas};
+use crate::console::display::{self, address, counted, topic_path};
 use crate::console::form::{Field, Form, last_word, word};
 use crate::console::table::{Cell, Link, Look, State, Table};
 use crate::console::view::{Block, Facts, ONLY_VERDICT, Page, Square};
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, address, counted, topic_path};
 use crate::describe::problem::Problem;
 use crate::describe::topic::{Description, PartitionLine, describe};
 use crate::figures::Subject;
@@ -87,9 +87,9 @@ fn facts(visit: &Visit, topic: &Description) -> Facts {
         ("Partitions", Cell::number(Some(lines.len()))),
         ("Replicas", Cell::number(lines.iter().map(|line| line.replicas.len()).min())),
         ("Records", Cell::number(lines.iter().map(records_of).sum::<Option<i64>>())),
-        ("Size of one replica", Cell::figure(size.map(|size| size as f64), words::bytes)),
-        ("In", Cell::figure(now.map(|now| f64::from(now.bytes_in)), words::byte_rate)),
-        ("Out", Cell::figure(now.map(|now| f64::from(now.bytes_out)), words::byte_rate)),
+        ("Size of one replica", Cell::figure(size.map(|size| size as f64), display::bytes)),
+        ("In", Cell::figure(now.map(|now| f64::from(now.bytes_in)), display::byte_rate)),
+        ("Out", Cell::figure(now.map(|now| f64::from(now.bytes_out)), display::byte_rate)),
     ]
 }
 
@@ -110,10 +110,10 @@ fn records_link(topic: &Description, line: &PartitionLine) -> String {
 fn squares(topic: &Description) -> Block {
     let largest = topic.partitions.iter().filter_map(|line| line.size_bytes).max().unwrap_or(0).max(1);
     let square = |line: &PartitionLine| {
-        let (size, (state, words)) = (line.size_bytes.unwrap_or(0), state_of(line));
+        let (size, (state, label)) = (line.size_bytes.unwrap_or(0), state_of(line));
         Square {
             link: Link::new(&line.partition.to_string(), records_link(topic, line)),
-            exact: format!("{}, {words}", words::bytes(size as f64)),
+            exact: format!("{}, {label}", display::bytes(size as f64)),
             shade: (size as f64 / largest as f64 * 4.0).round() as u8,
             state,
         }
@@ -125,17 +125,17 @@ fn partitions(topic: &Description) -> Table {
     let largest = topic.partitions.iter().filter_map(|line| line.size_bytes).max().unwrap_or(0).max(1);
     let nodes = |all: &[u32]| Cell::text(Vec::from_iter(all.iter().map(u32::to_string)).join(", "));
     let rows = topic.partitions.iter().map(|line| {
-        let ((state, words), size) = (state_of(line), line.size_bytes.map(|size| size as f64));
+        let ((state, label), size) = (state_of(line), line.size_bytes.map(|size| size as f64));
         vec![
             Cell::number(Some(line.partition)).link(records_link(topic, line)),
-            Cell::state(state, words),
+            Cell::state(state, label),
             Cell::number(line.leader),
             nodes(&line.replicas),
             nodes(&line.in_sync),
             Cell::number(line.start_offset),
             Cell::number(line.end_offset),
             Cell::number(records_of(line)),
-            Cell::figure(size, words::bytes).meter(size.unwrap_or(0.0) / largest as f64, State::Plain),
+            Cell::figure(size, display::bytes).meter(size.unwrap_or(0.0) / largest as f64, State::Plain),
         ]
     });
     let columns =
@@ -148,14 +148,14 @@ async fn charts(visit: &Visit, name: &str) -> Block {
     let now = |figure: fn(crate::figures::Topic) -> f32| visit.survey.topic(name).map(figure).map(f64::from);
     let mut charts = vec![
         history
-            .amounts("Records in", words::rate, &[("", 0, |slot| slot.records_in)])
-            .now(now(|it| it.records_in), words::rate),
+            .amounts("Records in", display::rate, &[("", 0, |slot| slot.records_in)])
+            .now(now(|it| it.records_in), display::rate),
         history
-            .amounts("In", words::byte_rate, &[("", 0, |slot| slot.bytes_in)])
-            .now(now(|it| it.bytes_in), words::byte_rate),
+            .amounts("In", display::byte_rate, &[("", 0, |slot| slot.bytes_in)])
+            .now(now(|it| it.bytes_in), display::byte_rate),
         history
-            .amounts("Out", words::byte_rate, &[("", 1, |slot| slot.bytes_out)])
-            .now(now(|it| it.bytes_out), words::byte_rate),
+            .amounts("Out", display::byte_rate, &[("", 1, |slot| slot.bytes_out)])
+            .now(now(|it| it.bytes_out), display::byte_rate),
     ];
     charts.iter_mut().for_each(|chart| chart.link = format!("{}?from=time:", topic_path(name)));
     Block::Charts(charts)

@@ -8,12 +8,12 @@ use ringlog_client::TopicInfo;
 use ringlog_protocol::internal_topics::{self, SCHEMAS_TOPIC};
 use ringlog_reactor::cold::ColdSort;
 
+use crate::console::display::{self, counted, topic_path};
 use crate::console::form::{Field, Form, Input};
 use crate::console::survey::SPARKS;
 use crate::console::table::{Cell, Link, Look, State, Table};
 use crate::console::view::Page;
 use crate::console::visit::{Visit, soon};
-use crate::console::words::{self, counted, topic_path};
 use crate::describe::problem::Problem;
 use crate::figures::Subject;
 
@@ -37,12 +37,12 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
             Cell::text(&topic.name).link(topic_path(&topic.name)),
             if is_corrupt { Cell::state(State::Bad, "quarantined") } else { state },
             Cell::number(Some(topic.partitions.len())),
-            Cell::figure(now.map(|now| now.stored_bytes as f64), words::bytes),
+            Cell::figure(now.map(|now| now.stored_bytes as f64), display::bytes),
             rate,
-            Cell::figure(now.map(|now| f64::from(now.bytes_out)), words::byte_rate),
+            Cell::figure(now.map(|now| f64::from(now.bytes_out)), display::byte_rate),
             Cell::figure(now.and_then(|now| now.idle).map(f64::from), last_write),
             Cell::number(knows_groups.then(|| lag.map_or(0, |(count, _)| *count))),
-            Cell::figure(lag.map(|(_, seconds)| *seconds), words::time),
+            Cell::figure(lag.map(|(_, seconds)| *seconds), display::time),
         ]
     });
     let columns =
@@ -51,9 +51,9 @@ pub async fn page(visit: &Visit) -> Result<Page, Problem> {
     let mut table = visit.arranged(
         table.or("There are no topics that you may see.", "ringlog topic create orders --partitions 4"),
     )?;
-    let (words, value) =
+    let (label, value) =
         if with_internal { ("Hide internal topics", "") } else { ("Show internal topics", "1") };
-    table.links.insert(0, Link::new(words, visit.with("internal", value)));
+    table.links.insert(0, Link::new(label, visit.with("internal", value)));
     let mut page = Page { forms: vec![create().unless(visit.read_only())], ..Page::new("Topics") };
     page.add(table);
     Ok(page)
@@ -64,14 +64,14 @@ pub fn is_internal(topic: &str) -> bool {
 }
 
 fn last_write(seconds: f64) -> String {
-    if seconds < 1.0 { "now".to_owned() } else { format!("{} ago", words::time(seconds.round())) }
+    if seconds < 1.0 { "now".to_owned() } else { format!("{} ago", display::time(seconds.round())) }
 }
 
 /// The incoming bytes of each topic, with a small chart for those that have had records.
 pub async fn rates_in(visit: &Visit, names: &[String]) -> Vec<Cell> {
     let now = Vec::from_iter(names.iter().map(|name| visit.survey.topic(name)));
     let mut cells = Vec::from_iter(
-        now.iter().map(|now| Cell::figure(now.map(|now| f64::from(now.bytes_in)), words::byte_rate)),
+        now.iter().map(|now| Cell::figure(now.map(|now| f64::from(now.bytes_in)), display::byte_rate)),
     );
     let mut active =
         Vec::from_iter((0..names.len()).filter(|at| now[*at].is_some_and(|now| now.idle.is_some())));
