@@ -23,7 +23,7 @@ type Handler = fn(Call, Body) -> BoxFuture<'static, Answer>;
 
 /// Method, path, the parameters of the query separated by spaces, and handler.
 #[rustfmt::skip]
-const ROUTES: &[(Method, &str, &str, Handler)] = &[
+static ROUTES: &[(Method, &str, &str, Handler)] = &[
     (Method::POST, "/topics/{topic}/records", "key partition header tombstone offset", |call, body| produce::append(call, body).boxed()),
     (Method::GET, "/topics/{topic}/records", "cursor from partition filter committed decode limit wait", |call, _| read::records(call).boxed()),
     (Method::GET, "/topics/{topic}/partitions/{partition}/records/{offset}", "", |call, _| read::value(call).boxed()),

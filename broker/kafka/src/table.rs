@@ -73,8 +73,9 @@ macro_rules! on {
     };
 }
 
-/// A kind of request, the first and the last version that is answered, and how.
-const TABLE: &[(ApiKey, i16, i16, Runs)] = &[
+/// A kind of request, the first and the last version that is answered, and how. The table is a static,
+/// because each crate that uses a constant compiles its closures again.
+static TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     // Versions below 3 are refused, but librdkafka compresses batches only if version 0 is named
     // (KAFKA-18659).
     (Produce, 0, 12, Runs::Produce),
