@@ -74,7 +74,7 @@ macro_rules! on {
 }
 
 /// A kind of request, the first and the last version that is answered, and how. The table is a static,
-/// because each crate that uses a constant compiles its closures again.
+/// because the closures of a constant can be compiled again for each of its users.
 static TABLE: &[(ApiKey, i16, i16, Runs)] = &[
     // Versions below 3 are refused, but librdkafka compresses batches only if version 0 is named
     // (KAFKA-18659).

@@ -27,8 +27,7 @@ use ringlog_kafka::messages::incremental_alter_configs_request::AlterConfigsReso
 use ringlog_kafka::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use ringlog_kafka::messages::{
     AlterConfigsRequest, AlterConfigsResponse, DescribeConfigsRequest, DescribeConfigsResponse,
-    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, alter_configs_request,
-    alter_configs_response,
+    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, alter_configs_response,
 };
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_reactor::cold::ColdCollect;
