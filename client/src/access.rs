@@ -11,7 +11,7 @@ use ringlog_security::sasl::Mechanism;
 use ringlog_security::sasl::credential::{Credential, Hash};
 
 use crate::admin::Admin;
-use crate::command::Command;
+use crate::driver::command::Command;
 use crate::error::AdminError;
 
 /// So many of the longest changes fit into one request.

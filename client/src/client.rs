@@ -7,19 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::admin::Admin;
-use crate::command::{Command, CommandSender};
 use crate::connection::{ConnectionEvent, Connections, Listener};
 use crate::consumer::ConsumerBuilder;
 use crate::driver;
+use crate::driver::command::{Command, CommandSender};
 use crate::driver::config::DriverConfig;
 use crate::driver::runtime::{Driver, Place};
 use crate::error::{AdminError, ConnectError};
 use crate::group::GroupBuilder;
 use crate::limits;
+use crate::producer::ticket::{Fate, Source, Ticket};
 use crate::producer::{MultiProducerBuilder, ProducerBuilder};
 use crate::queue::QueueBuilder;
 use crate::statistics::{Callback, Counters, Statistics};
-use crate::ticket::{Fate, Source, Ticket};
 use crate::transaction::TransactionBuilder;
 
 /// A client of a Ringlog broker. Clones share the driver and its connections, one for each shard in use. The

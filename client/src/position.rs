@@ -2,7 +2,7 @@
 
 use ringlog_protocol::messages;
 
-use crate::cluster::conversions;
+use crate::admin::cluster::conversions;
 
 /// A position in a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,12 +8,12 @@ use std::time::Duration;
 use ringlog_protocol::batch::Compression;
 use ringlog_protocol::messages::{TransactionAction, TransactionReply, TransactionRequest};
 
-use crate::command::{Command, CommandSender};
-use crate::delivery::Delivery;
+use crate::driver::command::{Command, CommandSender};
 use crate::error::{AdminError, ErrorCode, Refusal, TransactionError};
 use crate::group::{GroupConsumer, Rewind};
-use crate::identity::{Identity, OpenTransaction};
 use crate::name::check_name;
+use crate::producer::delivery::Delivery;
+use crate::producer::identity::{Identity, OpenTransaction};
 use crate::producer::{Producer, ProducerBuilder};
 use crate::record::Record;
 

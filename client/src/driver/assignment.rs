@@ -12,10 +12,10 @@ use super::commits::{commit_processed, committed};
 use super::group_starts::{commit_beginnings, warn_of_no_start};
 use super::pool::Pool;
 use super::subscription::Source;
-use crate::event::TopicPartition;
-use crate::inbox::Queues;
+use crate::consumer::event::TopicPartition;
+use crate::consumer::inbox::Queues;
+use crate::group::membership::{Membership, is_lasting};
 use crate::limits::{LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN, STARTS_COMMITTED_WITHIN, TOPIC_KNOWN_WITHIN};
-use crate::membership::{Membership, is_lasting};
 use crate::platform::now;
 
 /// Gives revoked partitions back when the application is done with them, after their last commit.

@@ -12,11 +12,11 @@ use ringlog_protocol::messages::{GroupAction, GroupOffset, GroupReply, MemberReq
 
 use super::coordinators::ask_group;
 use super::pool::Pool;
+use crate::consumer::event::TopicPartition;
+use crate::consumer::inbox::{Offset, QueueId};
 use crate::error::{AdminError, ErrorCode};
-use crate::event::TopicPartition;
-use crate::inbox::{Offset, QueueId};
+use crate::group::membership::{Commit, Membership};
 use crate::limits::{BACKOFF_MAX, NEXT_LEADER_WITHIN};
-use crate::membership::{Commit, Membership};
 
 /// The turn of a member to commit.
 struct Turn<'a>(&'a Membership);

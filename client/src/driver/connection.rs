@@ -28,10 +28,10 @@ use super::runtime::tls::TlsTransport;
 use super::runtime::{Ended, Runtime, Transport};
 use crate::connection::Connections;
 use crate::error::{AdminError, ConnectError, ErrorCode, Refusal, TLS_FAILED};
-use crate::identity::OpenTransaction;
 use crate::limits;
 use crate::platform::marks::reached;
 use crate::platform::{Instant, now};
+use crate::producer::identity::OpenTransaction;
 use crate::session::{Event, Reply, Session, SessionError};
 use crate::statistics::Counters;
 

@@ -11,11 +11,11 @@ use ringlog_protocol::messages::{Position, TopicMetadata};
 
 use super::pool::Pool;
 use super::subscription::Source;
+use crate::consumer::event::TopicPartition;
+use crate::consumer::inbox::{Inbox, QueueId, Queues};
+use crate::consumer::plan::ConsumerPlan;
 use crate::error::OpenError;
-use crate::event::TopicPartition;
-use crate::inbox::{Inbox, QueueId, Queues};
 use crate::limits::{NEXT_LEADER_WITHIN, UNKNOWN_END_COVERS};
-use crate::plan::ConsumerPlan;
 use crate::platform::marks::reached;
 use crate::platform::wall_clock_ms;
 

@@ -16,11 +16,11 @@ use ringlog_protocol::messages::{
     RemoteRequest, ReplicaState, TopicMetadata, Upgrade, UpgradeAction, UpgradeReply,
 };
 
+use super::command::Sought;
 use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
 use super::next_leader::{NextLeader, is_temporary};
 use super::node_shard::NodeShard;
 use super::pool::Pool;
-use crate::command::Sought;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::limits::NEXT_LEADER_WITHIN;
 use crate::session::Reply;

@@ -13,14 +13,14 @@ use ringlog_protocol::messages::{
     GroupAction, GroupOffset, ListOffsetsReply, MemberRequest, Position, TopicMetadata,
 };
 
+use super::command::Sought;
 use super::coordinators::ask_group;
 use super::pool::Pool;
 use super::{commits, control};
-use crate::command::Sought;
+use crate::consumer::event::TopicPartition;
 use crate::error::{AdminError, ErrorCode};
-use crate::event::TopicPartition;
+use crate::group::membership::Membership;
 use crate::limits::{NEXT_LEADER_WITHIN, OFFSETS_ASKED_AT_ONCE};
-use crate::membership::Membership;
 use crate::platform::now;
 
 /// Commits the end of each partition in which the group has no offset. Topics and partitions that came after

@@ -12,7 +12,7 @@ use ringlog_protocol::messages::TopicMetadata;
 use super::consumers::ConsumerEntry;
 use super::{EndpointEntry, Engine, ProducerEntry};
 use crate::limits::{TOPIC_KNOWN_WITHIN, TOPICS_CHECKED_EVERY};
-use crate::topic_rules::BatchLimits;
+use crate::producer::topic_rules::BatchLimits;
 
 /// A topic with so many partitions is looked up half as often as a small one, because its metadata is larger.
 const LARGE_TOPIC: usize = 100;

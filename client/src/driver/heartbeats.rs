@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::coordinators::ask_group;
 use super::pool::Pool;
 use crate::error::{AdminError, ErrorCode};
+use crate::group::membership::{Membership, is_lasting};
 use crate::limits::{BACKOFF_MAX, LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN};
-use crate::membership::{Membership, is_lasting};
 
 /// Joins a group, and sends heartbeats until the member leaves.
 pub(crate) async fn join(pool: &Arc<Pool>, member: &Arc<Membership>) -> Result<(), AdminError> {

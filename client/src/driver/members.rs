@@ -11,10 +11,10 @@ use ringlog_protocol::messages::{Position, TopicMetadata};
 use super::commits::{commit_processed, commit_regularly};
 use super::pool::Pool;
 use super::{assignment, group_starts, heartbeats};
+use crate::consumer::plan::MemberPlan;
 use crate::error::AdminError;
+use crate::group::membership::{Joined, Membership};
 use crate::limits::TOPICS_CHECKED_EVERY;
-use crate::membership::{Joined, Membership};
-use crate::plan::MemberPlan;
 use crate::platform::now;
 
 /// Joins a group. The member reads from then on.

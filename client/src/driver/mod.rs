@@ -13,6 +13,7 @@
 
 mod assignment;
 mod backoff;
+pub(crate) mod command;
 mod commits;
 pub(crate) mod config;
 mod connection;
@@ -20,6 +21,7 @@ mod consumers;
 mod control;
 mod coordinators;
 mod current;
+pub(crate) mod doorbell;
 mod group_starts;
 mod growth;
 mod heartbeats;
@@ -58,18 +60,18 @@ use std::time::Duration;
 
 use ringlog_protocol::messages::{TransactionAction, TransactionReply, TransactionRequest};
 
-use crate::accumulator::{Accumulator, ProducerSettings};
-use crate::command::{Command, CommandReceiver, CommandSender, Endpoint};
-use crate::doorbell::{Bell, Doorbell, EndpointId};
+use crate::consumer::inbox::Inbox;
+use crate::consumer::plan::{ConsumerPlan, MemberPlan};
 use crate::error::{AdminError, ConnectError, ErrorCode, OpenError, Refusal};
-use crate::inbox::Inbox;
+use crate::group::membership::Joined;
 use crate::limits;
-use crate::membership::Joined;
-use crate::plan::{ConsumerPlan, MemberPlan};
+use crate::producer::accumulator::{Accumulator, ProducerSettings};
+use crate::producer::topic_rules::{BatchLimits, TopicRules};
 use crate::statistics::Counters;
-use crate::topic_rules::{BatchLimits, TopicRules};
+use command::{Command, CommandReceiver, CommandSender, Endpoint};
 use config::DriverConfig;
 use consumers::ConsumerEntry;
+use doorbell::{Bell, Doorbell, EndpointId};
 use lock::Lock;
 use next_leader::{NextLeader, is_temporary};
 use notify::Notify;

@@ -11,15 +11,15 @@ use ringlog_protocol::messages::{Fetch, Resume, Resumed};
 use super::connection::{Connection, RequestError, unexpected_reply};
 use super::next_leader::{NextLeader, is_temporary};
 use super::pool::Pool;
+use crate::consumer::event::TopicPartition;
+use crate::consumer::inbox::{Received, Round, Taken};
+use crate::consumer::unpack::unpack;
 use crate::error::{AdminError, ErrorCode};
-use crate::event::TopicPartition;
-use crate::identity::{Identity, NamedStart};
-use crate::inbox::{Received, Round, Taken};
 use crate::limits::COORDINATOR_WITHIN;
+use crate::producer::identity::{Identity, NamedStart};
+use crate::producer::ticket::{Fate, RecordNumber, Source};
 use crate::record::ConsumedRecord;
 use crate::session::Reply;
-use crate::ticket::{Fate, RecordNumber, Source};
-use crate::unpack::unpack;
 
 /// How much of the log is read at once to find a record.
 const READ_BYTES: u32 = 1 << 20;

@@ -28,16 +28,16 @@ use ringlog_protocol::{Ack, codec};
 
 use super::backoff::{Backoff, Retry};
 use super::connection::{BatchSender, Connection, RequestError};
+use super::doorbell::Bell;
 use super::lock::Lock;
 use super::notify::Notify;
 use super::numbering::Numbering;
 use super::pool::{Pool, Seat};
 use super::split::split;
 use super::window::{Answer, Completed, Returned, Window};
-use crate::accumulator::{Accumulator, Batch, Take};
-use crate::doorbell::Bell;
 use crate::error::{AdminError, DeliveryError, ErrorCode, Refusal};
-use crate::identity::Identity;
+use crate::producer::accumulator::{Accumulator, Batch, Take};
+use crate::producer::identity::Identity;
 
 use crate::platform::marks::{mutant, reached};
 use crate::platform::{Instant, now};

@@ -13,21 +13,21 @@ use ringlog_protocol::frame::{GUEST, SOLE};
 use ringlog_protocol::messages::{Jobs, QueueAction, QueueReply, QueueRequest, Work};
 
 use super::backoff::Backoff;
+use super::command::CommandSender;
 use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
 use super::lock::Lock;
 use super::notify::Notify;
 use super::pool::Pool;
 use super::worker::{Worker, WorkerEnd};
 use super::worker_link::Link;
-use crate::command::CommandSender;
+use crate::consumer::event::TopicPartition;
+use crate::consumer::inbox::{Received, Round, Taken};
+use crate::consumer::plan::{Role, WorkerPlan};
+use crate::consumer::unpack::unpack;
 use crate::error::{AdminError, ConsumeError, ErrorCode, Refusal};
-use crate::event::TopicPartition;
-use crate::inbox::{Received, Round, Taken};
 use crate::limits::{LASTING_ERROR_PAUSE, TOPICS_CHECKED_EVERY};
-use crate::plan::{Role, WorkerPlan};
 use crate::record::ConsumedRecord;
 use crate::session::Reply;
-use crate::unpack::unpack;
 
 /// Asks about the queues of a group, or changes them.
 pub(super) async fn ask(pool: &Arc<Pool>, request: &QueueRequest) -> Result<QueueReply, AdminError> {

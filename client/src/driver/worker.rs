@@ -12,10 +12,10 @@ use ringlog_protocol::messages::{JobOutcome, JobRange, Jobs, Want};
 use super::lock::Lock;
 use super::notify::Notify;
 use super::worker_link::{Claim, Link, Settling};
+use crate::consumer::plan::{Role, Steering, WorkerPlan};
 use crate::limits::{PREFETCHED_JOB_BYTES, STEERED_JOB_BYTES};
-use crate::plan::{Role, Steering, WorkerPlan};
 use crate::platform::{Instant, now};
-use crate::queue_error::QueueError;
+use crate::queue::error::QueueError;
 use crate::record::ConsumedRecord;
 
 pub(crate) struct Worker {

@@ -9,7 +9,7 @@ use ringlog_protocol::messages::{JobOutcome, JobRange, Settle};
 use ringlog_protocol::{ErrorCode, Kind};
 
 use super::connection::{Answer, Connection, RequestError};
-use crate::queue_error::SettleError;
+use crate::queue::error::SettleError;
 use crate::session::Reply;
 
 pub(crate) struct Link {

@@ -7,13 +7,13 @@ use regex_lite::Regex;
 use ringlog_protocol::TopicName;
 
 use super::consumer::GroupConsumer;
-use crate::command::{Command, CommandSender};
+use crate::consumer::inbox::Commits;
+use crate::consumer::plan::{MemberPlan, OffsetReset};
+use crate::consumer::reader::Reader;
+use crate::driver::command::{Command, CommandSender};
 use crate::error::{AdminError, ErrorCode, Refusal};
-use crate::inbox::Commits;
 use crate::name::check_name;
-use crate::plan::{MemberPlan, OffsetReset};
 use crate::position::Position;
-use crate::reader::Reader;
 
 /// Settings for a new member; from [`Client::consumer_group`](crate::Client::consumer_group).
 #[derive(Clone, Debug)]

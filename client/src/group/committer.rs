@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::command::{Command, CommandSender};
+use super::membership::{Commit, Membership};
+use crate::consumer::event::TopicPartition;
+use crate::consumer::inbox::{Queues, Snapshot};
+use crate::driver::command::{Command, CommandSender};
 use crate::error::{AdminError, ErrorCode, Refusal};
-use crate::event::TopicPartition;
-use crate::inbox::{Queues, Snapshot};
-use crate::membership::{Commit, Membership};
 use crate::record::ConsumedRecord;
 
 /// Says what the application has processed; from

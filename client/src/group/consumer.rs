@@ -10,16 +10,16 @@ use std::time::Duration;
 use futures_core::Stream;
 
 use super::committer::Committer;
-use crate::command::Command;
+use super::membership::Joined;
+use crate::consumer::event::{ConsumerEvent, TopicPartition};
+use crate::consumer::inbox::Interruption;
+use crate::consumer::partition_stream::PartitionStream;
+use crate::consumer::reader::Reader;
+use crate::driver::command::Command;
 use crate::error::{AdminError, ConsumeError, GroupError, PartitionError, Refusal};
-use crate::event::{ConsumerEvent, TopicPartition};
-use crate::inbox::Interruption;
 use crate::limits::MEMBER_CLOSED_WITHIN;
-use crate::membership::Joined;
-use crate::partition_stream::PartitionStream;
 use crate::platform::now;
 use crate::position::Position;
-use crate::reader::Reader;
 use crate::record::{ConsumedBatch, ConsumedRecord};
 
 /// Reads the partitions that the group gives to this member. They change when members come and go, and when

@@ -4,6 +4,7 @@
 mod builder;
 mod committer;
 mod consumer;
+pub(crate) mod membership;
 mod transactions;
 
 pub use builder::GroupBuilder;

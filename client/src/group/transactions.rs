@@ -9,9 +9,9 @@ use std::sync::Arc;
 use ringlog_protocol::messages::TransactionReply;
 
 use super::consumer::GroupConsumer;
+use super::membership::Commit;
+use crate::consumer::inbox::Inbox;
 use crate::error::TransactionError;
-use crate::inbox::Inbox;
-use crate::membership::Commit;
 use crate::platform::marks::mutant;
 
 /// Rewinds a member when it is dropped, unless the transaction with its offsets is committed.

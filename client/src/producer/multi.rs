@@ -9,13 +9,13 @@ use futures_util::future::join_all;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::Compression;
 
+use super::budget::SharedBudget;
+use super::delivery::Delivery;
+use super::failures::FailedBatch;
+use super::kept::{Failed, KeptDelivery};
 use super::{Producer, ProducerBuilder};
-use crate::budget::SharedBudget;
-use crate::command::CommandSender;
-use crate::delivery::Delivery;
+use crate::driver::command::CommandSender;
 use crate::error::{CloseError, FlushError, MultiSendError, OpenError, SendError};
-use crate::failures::FailedBatch;
-use crate::kept::{Failed, KeptDelivery};
 use crate::record::Record;
 
 /// Settings for a producer for many topics; from [`Client::multi_producer`](crate::Client::multi_producer).

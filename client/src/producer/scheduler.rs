@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ringlog_protocol::batch::Compression;
 use ringlog_protocol::headers::DELIVER_AT;
 
+use super::delivery::Delivery;
 use super::{Producer, ProducerBuilder};
-use crate::delivery::Delivery;
 use crate::error::{CloseError, FlushError, OpenError, SendError};
 use crate::limits::SCHEDULED_BATCH_BYTES;
 use crate::platform::wall_clock_ms;

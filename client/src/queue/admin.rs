@@ -3,7 +3,7 @@
 use ringlog_protocol::messages::{self, QueueAction, QueueReply, QueueRequest};
 
 use crate::admin::Admin;
-use crate::command::Command;
+use crate::driver::command::Command;
 use crate::error::AdminError;
 use crate::name::check_name;
 use crate::position::Position;

@@ -10,11 +10,11 @@ use futures_util::FutureExt;
 use ringlog_protocol::limits::MAX_REASON_BYTES;
 use ringlog_protocol::messages::JobOutcome;
 
-use crate::command::CommandSender;
+use super::error::SettleError;
+use crate::driver::command::CommandSender;
 use crate::driver::lock::Lock;
 use crate::driver::worker::Worker;
 use crate::driver::worker_link::{Claim, Settling};
-use crate::queue_error::SettleError;
 use crate::record::ConsumedRecord;
 
 /// What a queue and its jobs share.

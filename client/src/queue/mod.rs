@@ -1,6 +1,7 @@
 //! Queues: many workers share the records of a topic, and settle each one.
 
 mod admin;
+pub(crate) mod error;
 mod job;
 pub mod steered;
 mod worker;

@@ -3,13 +3,13 @@
 
 use ringlog_protocol::messages::JobOutcome;
 
+use super::error::QueueError;
 use super::job::Job;
 use super::worker::{Queue, QueueBuilder};
+use crate::consumer::plan::WorkerPlan;
+pub use crate::consumer::plan::{Role, Steering};
 use crate::driver::worker_link::Settling;
 use crate::error::AdminError;
-use crate::plan::WorkerPlan;
-pub use crate::plan::{Role, Steering};
-use crate::queue_error::QueueError;
 use crate::record::ConsumedRecord;
 
 /// The worker. Its prefetch is 0 at first.

@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use ringlog_protocol::limits::{LOCK_MS, MAX_JOBS};
 
+use super::error::{QueueError, SettleError};
 use super::job::{Job, Shared};
-use crate::command::{Command, CommandSender};
+use crate::consumer::plan::WorkerPlan;
+use crate::driver::command::{Command, CommandSender};
 use crate::driver::lock::Lock;
 use crate::driver::worker::WorkerEnd;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::name::check_name;
-use crate::plan::WorkerPlan;
 use crate::position::Position;
-use crate::queue_error::{QueueError, SettleError};
 
 /// Settings for a worker of a queue; from [`Client::queue`](crate::Client::queue).
 #[derive(Clone, Debug)]

@@ -13,12 +13,15 @@ use ringlog_protocol::messages::{
     GroupAction, GroupPartition, GroupReply, GroupRequest, MemberRequest, TransactionReply,
 };
 
+use crate::consumer::inbox::{Inbox, Queues, Snapshot};
+use crate::consumer::plan::MemberPlan;
 use crate::driver::lock::Lock;
 use crate::driver::notify::{Notified, Notify};
 use crate::error::{AdminError, ErrorCode};
-use crate::inbox::{Inbox, Queues, Snapshot};
-use crate::plan::MemberPlan;
 use crate::platform::{now, random_u64};
+
+/// Applications filter their logs by this name, so it does not follow the path of the module.
+const LOG_TARGET: &str = "ringlog_client::membership";
 
 /// The epoch of a heartbeat with which a member joins, leaves, or leaves until its restart.
 const JOINS: i32 = 0;
@@ -135,7 +138,7 @@ impl Membership {
         // Others may have its partitions already. With `GroupInUse`, another process has its instance.
         if matches!(code, Some(ErrorCode::UnknownMember | ErrorCode::GroupInUse)) && !state.is_leaving {
             if !std::mem::take(&mut state.partitions).is_empty() {
-                tracing::warn!(group = self.plan.group, %error, "the member has lost its partitions");
+                tracing::warn!(target: LOG_TARGET, group = self.plan.group, %error, "the member has lost its partitions");
             }
             self.inbox.with(Queues::lose_all);
         }
@@ -259,7 +262,7 @@ pub(crate) fn is_lasting(error: &AdminError) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::TopicPartition;
+    use crate::consumer::event::TopicPartition;
 
     #[test]
     fn a_member_names_what_it_may_begin_to_read() {

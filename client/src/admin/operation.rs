@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use ringlog_protocol::messages::{self, Operate, OperateReply};
 
-use crate::admin::Admin;
-use crate::command::Command;
+use super::Admin;
+use crate::driver::command::Command;
 use crate::error::AdminError;
 
 /// The reply has this among the settings.

@@ -2,6 +2,8 @@
 //! `is_retryable` says whether to try again. All of them are cheap to clone, because one failure can end many
 //! deliveries.
 
+mod code;
+
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -9,8 +11,8 @@ use ringlog_protocol::TopicName;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use thiserror::Error;
 
-pub use crate::error_code::ErrorCode;
-use crate::event::TopicPartition;
+use crate::consumer::event::TopicPartition;
+pub use code::ErrorCode;
 
 /// How the message of a refusal begins if no broker has sent it. A field for that would break programs that
 /// name all fields.

@@ -2,8 +2,8 @@
 
 use ringlog_protocol::messages::{DescribeHealthReply, NodeSymptom};
 
-use crate::admin::Admin;
-use crate::command::Command;
+use super::Admin;
+use crate::driver::command::Command;
 use crate::error::AdminError;
 
 /// The health of a cluster, or of a broker that is alone.

@@ -15,6 +15,9 @@ use crate::platform::{Instant, now};
 use crate::statistics::Counters;
 use crate::wakes::release_before_callback;
 
+/// Applications filter their logs by this name, so it does not follow the path of the module.
+const LOG_TARGET: &str = "ringlog_client::failures";
+
 /// Records that have failed together; see
 /// [`ProducerBuilder::on_failure`](crate::ProducerBuilder::on_failure).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,7 +107,7 @@ impl Failures {
         let State { total, round, .. } = *state;
         drop(state);
         if is_due {
-            tracing::warn!(%topic, partition, records, total, %error, "records were not acknowledged");
+            tracing::warn!(target: LOG_TARGET, %topic, partition, records, total, %error, "records were not acknowledged");
         }
         Unseen { failures: Arc::clone(self), round }
     }

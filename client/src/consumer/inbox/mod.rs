@@ -25,11 +25,11 @@ use std::task::Waker;
 
 use ringlog_protocol::messages::Position;
 
-use crate::doorbell::Shared;
+use super::event::TopicPartition;
+use crate::driver::doorbell::Shared;
 use crate::driver::lock::Lock;
 use crate::driver::notify::Notify;
 use crate::error::{AdminError, ConsumeError, PartitionError};
-use crate::event::TopicPartition;
 use crate::limits;
 use crate::wakes;
 pub(crate) use assignment::{Offset, Snapshot};

@@ -9,9 +9,9 @@ use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::Position;
 
 use super::progress::Progress;
+use crate::consumer::event::TopicPartition;
 use crate::driver::notify::Notify;
 use crate::error::ConsumeError;
-use crate::event::TopicPartition;
 use crate::platform::Instant;
 
 /// Names a queue of an inbox. No number is used twice.

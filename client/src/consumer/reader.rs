@@ -12,15 +12,15 @@ use std::task::{Context, Poll, ready};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ringlog_protocol::messages;
 
-use crate::command::{Command, Endpoint, Sought};
+use super::event::{ConsumerEvent, TopicPartition};
+use super::inbox::{Inbox, Interruption, QueueId, Queues, Round, Taken};
+use super::pace::Pace;
+use super::unpack::unpack;
+use crate::driver::command::{Command, Endpoint, Sought};
 use crate::error::{AdminError, ConsumeError, PartitionError};
-use crate::event::{ConsumerEvent, TopicPartition};
-use crate::inbox::{Inbox, Interruption, QueueId, Queues, Round, Taken};
 use crate::limits::{NEXT_LEADER_WITHIN, OFFSETS_ASKED_AT_ONCE};
-use crate::pace::Pace;
 use crate::position::Position;
 use crate::record::{ConsumedBatch, ConsumedRecord};
-use crate::unpack::unpack;
 
 #[derive(Debug)]
 pub(crate) struct Reader {

@@ -6,7 +6,7 @@ use ringlog_fuzz::{Target, Verdict};
 use ringlog_protocol::batch::{BatchBuilder, HEADER_BYTES, Header, crc_of};
 
 use super::*;
-use crate::inbox::Received;
+use crate::consumer::inbox::Received;
 
 const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];

@@ -20,20 +20,20 @@ use ringlog_protocol::messages::{
     TransactionReply, TransactionRequest, UpgradeAction, UpgradeReply,
 };
 
-use crate::accumulator::{Accumulator, ProducerSettings};
+use super::doorbell::{Doorbell, EndpointId, Shared};
+use super::runtime::EventLoop;
+use super::worker::WorkerEnd;
 use crate::block_on;
-use crate::doorbell::{Doorbell, EndpointId, Shared};
-use crate::driver::runtime::EventLoop;
-use crate::driver::worker::WorkerEnd;
+use crate::consumer::inbox::Inbox;
+use crate::consumer::plan::{ConsumerPlan, MemberPlan, WorkerPlan};
 use crate::error::{AdminError, ConnectError, OpenError};
-use crate::identity::NamedStart;
-use crate::inbox::Inbox;
+use crate::group::membership::{Commit, Joined, Membership};
 use crate::limits;
-use crate::membership::{Commit, Joined, Membership};
-use crate::plan::{ConsumerPlan, MemberPlan, WorkerPlan};
 use crate::platform::{mailbox, oneshot, process_id};
+use crate::producer::accumulator::{Accumulator, ProducerSettings};
+use crate::producer::identity::NamedStart;
+use crate::producer::ticket::{Fate, RecordNumber, Source};
 use crate::record::ConsumedRecord;
-use crate::ticket::{Fate, RecordNumber, Source};
 
 /// Takes the reply to one command. The receiver may have been dropped.
 pub(crate) type ReplyTo<T, E> = oneshot::Sender<Result<T, E>>;

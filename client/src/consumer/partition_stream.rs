@@ -7,10 +7,10 @@ use std::task::{Context, Poll};
 
 use futures_core::Stream;
 
+use super::event::{ConsumerEvent, TopicPartition};
+use super::inbox::QueueId;
+use super::reader::{Reader, poll_item};
 use crate::error::{ConsumeError, PartitionError};
-use crate::event::{ConsumerEvent, TopicPartition};
-use crate::inbox::QueueId;
-use crate::reader::{Reader, poll_item};
 use crate::record::{ConsumedBatch, ConsumedRecord};
 
 /// The records of one partition of a consumer; from

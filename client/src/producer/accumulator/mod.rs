@@ -23,19 +23,19 @@ use ringlog_protocol::batch::{BatchBuilder, Compression, Header};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_protocol::partitioner::partition_for_key;
 
+use super::budget::{Admission, Admitted, SharedBudget, Waiting};
+use super::delivery::{Delivery, Outcome};
+use super::failures::{FailedBatch, Failures};
+use super::identity::Identity;
+use super::in_order::InOrder;
+use super::topic_rules::{BatchLimits, TopicRules};
 use crate::block_on::Polled;
-use crate::budget::{Admission, Admitted, SharedBudget, Waiting};
-use crate::delivery::{Delivery, Outcome};
-use crate::doorbell::Shared;
+use crate::driver::doorbell::Shared;
 use crate::error::{DeliveryError, SendError};
-use crate::failures::{FailedBatch, Failures};
-use crate::identity::Identity;
-use crate::in_order::InOrder;
 use crate::limits::{LEAST_BATCH_BYTES, MODEST_BATCH_BYTES, SENT_AT_ONCE_BYTES};
 use crate::platform::Instant;
 use crate::record::Record;
 use crate::statistics::Counters;
-use crate::topic_rules::{BatchLimits, TopicRules};
 
 /// The settings of a producer.
 #[derive(Clone, Debug)]

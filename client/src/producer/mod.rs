@@ -4,8 +4,17 @@
 //! faster than its broker. Stage two, the `Delivery`, is the record's acknowledgement. The records of one
 //! partition are stored, and acknowledged, in the order of their sends.
 
+pub(crate) mod accumulator;
+mod budget;
+pub(crate) mod delivery;
+pub(crate) mod failures;
+pub(crate) mod identity;
+mod in_order;
+pub(crate) mod kept;
 mod multi;
 mod scheduler;
+pub(crate) mod ticket;
+pub(crate) mod topic_rules;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -17,20 +26,20 @@ use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{Compression, HEADER_BYTES};
 use ringlog_protocol::partitioner::partition_for_key;
 
-use crate::accumulator::{Accumulator, ProducerSettings};
 use crate::block_on::Polled;
-use crate::budget::{Admission, Admitted};
-use crate::command::{Command, CommandSender, Endpoint};
-use crate::delivery::Delivery;
+use crate::driver::command::{Command, CommandSender, Endpoint};
 use crate::error::{AdminError, CloseError, FlushError, OpenError, SendError, TrySendError};
-use crate::failures::{FailedBatch, Failures, OnFailure};
-use crate::identity::Identity;
-use crate::kept::{Failed, KeptDelivery};
 use crate::limits;
 use crate::record::{ConsumedRecord, Record};
-use crate::ticket::{RecordNumber, Source, Ticket};
+use accumulator::{Accumulator, ProducerSettings};
+use budget::{Admission, Admitted};
+use delivery::Delivery;
+use failures::{FailedBatch, Failures, OnFailure};
+use identity::Identity;
+use kept::{Failed, KeptDelivery};
 pub use multi::{MultiProducer, MultiProducerBuilder};
 pub use scheduler::Scheduler;
+use ticket::{RecordNumber, Source, Ticket};
 
 /// Settings for a new producer; from [`Client::producer`](crate::Client::producer).
 #[derive(Clone, Debug)]

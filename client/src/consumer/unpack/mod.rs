@@ -10,8 +10,8 @@ use ringlog_protocol::limits::{
     UNPACKED_RECORD_BYTES,
 };
 
+use super::inbox::Taken;
 use crate::error::ConsumeError;
-use crate::inbox::Taken;
 use crate::record::{ConsumedBatch, ConsumedRecord, Header};
 
 /// The wanted records of a batch.

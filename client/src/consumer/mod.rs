@@ -4,6 +4,14 @@
 //! Records of one partition come in order; the partitions take turns, one batch each. After a lost connection
 //! the consumer reconnects by itself and continues at the next offset it needs.
 
+pub(crate) mod event;
+pub(crate) mod inbox;
+mod pace;
+pub(crate) mod partition_stream;
+pub(crate) mod plan;
+pub(crate) mod reader;
+pub(crate) mod unpack;
+
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -12,15 +20,15 @@ use std::task::{Context, Poll};
 
 use futures_core::Stream;
 
-use crate::command::{Command, CommandSender};
+use crate::driver::command::{Command, CommandSender};
 use crate::error::{AdminError, ConsumeError, OpenError, PartitionError};
-use crate::event::ConsumerEvent;
-use crate::inbox::Reading;
-use crate::partition_stream::PartitionStream;
-use crate::plan::{ConsumerPlan, OffsetReset};
 use crate::position::Position;
-use crate::reader::{Reader, poll_item};
 use crate::record::{ConsumedBatch, ConsumedRecord};
+use event::ConsumerEvent;
+use inbox::Reading;
+use partition_stream::PartitionStream;
+use plan::{ConsumerPlan, OffsetReset};
+use reader::{Reader, poll_item};
 
 /// Settings for a new consumer; from [`Client::consumer`](crate::Client::consumer).
 #[derive(Clone, Debug)]

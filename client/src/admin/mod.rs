@@ -1,5 +1,13 @@
 //! Creates, changes, deletes and describes topics and consumer groups, and looks up offsets.
 
+pub(crate) mod cluster;
+pub(crate) mod health;
+mod mirror;
+pub(crate) mod operation;
+mod remote;
+pub(crate) mod restart;
+pub(crate) mod upgrade;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,14 +17,14 @@ use ringlog_protocol::messages::{
     AlterTopic, GroupAction, GroupOffset, GroupReply, GroupRequest, ListOffsetsReply, Opened, TopicMetadata,
 };
 
-use crate::cluster::{ChangeCluster, ClusterInfo, GroupMember, ReplicaState};
-use crate::command::{Command, CommandSender, Sought};
+use crate::driver::command::{Command, CommandSender, Sought};
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::NEXT_LEADER_WITHIN;
 use crate::name::check_name;
 use crate::position::Position;
-use crate::restart::{Minimum, NodeRestart, Stop, Unseen};
-use crate::upgrade::{UpgradeAction, UpgradeInfo};
+use cluster::{ChangeCluster, ClusterInfo, GroupMember, ReplicaState};
+use restart::{Minimum, NodeRestart, Stop, Unseen};
+use upgrade::{UpgradeAction, UpgradeInfo};
 
 /// Topic administration; from [`Client::admin`](crate::Client::admin).
 #[derive(Clone, Debug)]

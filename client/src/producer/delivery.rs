@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
+use super::failures::Unseen;
 use crate::block_on::{Polled, block_on};
 use crate::error::DeliveryError;
-use crate::failures::Unseen;
 use crate::wakes;
 
 /// Where an acknowledged record is in the log.

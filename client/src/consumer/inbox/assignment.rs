@@ -15,8 +15,8 @@ use ringlog_protocol::messages::{GroupPartition, Position};
 use super::progress::Progress;
 use super::queue::{Announced, Queue, QueueId, Round};
 use super::{Assignment, Queues};
+use crate::consumer::event::{ConsumerEvent, TopicPartition};
 use crate::error::AdminError;
-use crate::event::{ConsumerEvent, TopicPartition};
 use crate::limits::MARKS_AWAITED_FOR;
 use crate::platform::Instant;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use regex_lite::Regex;
 use ringlog_protocol::messages::Position;
 
-use crate::inbox::{Commits, Reading};
+use super::inbox::{Commits, Reading};
 use crate::limits::DEFAULT_COMMIT_INTERVAL;
 
 /// Where a consumer continues when its next offset is not in the log (Kafka's `auto.offset.reset`).

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use crate::delivery::Delivery;
+use super::delivery::Delivery;
 use crate::error::SendError;
 use crate::record::Record;
 

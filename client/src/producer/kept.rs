@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use crate::delivery::{Acked, Delivery};
+use super::delivery::{Acked, Delivery};
 use crate::error::{DeliveryError, MultiSendError, SendError};
 use crate::record::Record;
 

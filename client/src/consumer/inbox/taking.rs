@@ -6,8 +6,8 @@ use ringlog_protocol::messages::Position;
 
 use super::Queues;
 use super::queue::{Item, QueueId, Received, Round};
+use crate::consumer::event::TopicPartition;
 use crate::error::ConsumeError;
-use crate::event::TopicPartition;
 
 /// A batch for the application, and which of its records are wanted.
 #[derive(Debug)]

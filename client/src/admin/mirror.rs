@@ -2,8 +2,8 @@
 
 use ringlog_protocol::messages::{MirrorAction, MirrorReply, MirrorRequest, MirrorState};
 
-use crate::admin::Admin;
-use crate::command::Command;
+use super::Admin;
+use crate::driver::command::Command;
 use crate::error::AdminError;
 
 impl Admin {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::{ClusterInfo, ClusterNode, PartitionReplicas};
+use super::cluster::{ClusterInfo, ClusterNode, PartitionReplicas};
 
 /// A node of a cluster, and what needs it now.
 #[derive(Clone, Debug, PartialEq, Eq)]
