@@ -1,7 +1,9 @@
 //! Users, access rules and quotas: the types for these methods of [`Admin`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{AccessReply, AccessRequest};
 use ringlog_security::access::{Access, Change, Key};
 pub use ringlog_security::access::{
@@ -11,23 +13,42 @@ use ringlog_security::sasl::Mechanism;
 use ringlog_security::sasl::credential::{Credential, Hash};
 
 use crate::admin::Admin;
-use crate::driver::command::Command;
+use crate::driver::connection::{Connection, unexpected_reply};
+use crate::driver::control::{self, too_old};
+use crate::driver::pool::Pool;
 use crate::error::AdminError;
+use crate::platform::boxed;
+use crate::session::Reply;
 
 /// So many of the longest changes fit into one request.
 const CHANGES_TOGETHER: usize = 200;
 
 impl Admin {
-    async fn access(&self, ask: AccessRequest) -> Result<AccessReply, AdminError> {
-        self.commands.request(|reply| Command::Access { ask, reply }).await
+    #[boxed(Send)]
+    async fn access(&self, request: AccessRequest) -> Result<AccessReply, AdminError> {
+        let work = |pool: Arc<Pool>| async move {
+            let send = |connection: &Connection| {
+                if !connection.has_security() {
+                    return Err(too_old("it is older than version 0.2, and has no users, rules or quotas"));
+                }
+                connection.send(Kind::Access, 0, &request)
+            };
+            match control::ask(&pool, &send).await? {
+                Reply::Access(found) => Ok(found),
+                other => Err(unexpected_reply(&other).into()),
+            }
+        };
+        self.commands.call(work).await
     }
 
+    #[boxed(Send)]
     async fn list_access(&self, ask: AccessRequest) -> Result<Access, AdminError> {
         let entries = self.access(ask).await?.entries;
         Access::read(entries.iter().map(|(key, value)| (key, value)))
             .map_err(|why| AdminError::BadAnswer { reason: why.into() })
     }
 
+    #[boxed(Send)]
     async fn change_access(&self, changes: Vec<Change>, old_valid: Duration) -> Result<(), AdminError> {
         let old_valid_ms = u64::try_from(old_valid.as_millis()).unwrap_or(u64::MAX);
         for some in changes.chunks(CHANGES_TOGETHER) {
@@ -41,10 +62,7 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn users(&self) -> Result<Vec<(String, Vec<&'static str>)>, AdminError> {
-        let users = self.list_access(AccessRequest::Users).await?.users.into_iter();
-        Ok(users
-            .map(|(name, own)| (name, own.into_keys().map(|hash| Mechanism::Scram(hash).name()).collect()))
-            .collect())
+        self.list_access(AccessRequest::Users).await.map(mechanisms_by_user)
     }
 
     /// Adds a user, or replaces its password. The earlier one is accepted for `old_valid` more. The password
@@ -53,6 +71,16 @@ impl Admin {
     /// # Cancel safety
     /// If it is dropped, the change may be made or not.
     pub async fn set_password(
+        &self,
+        user: &str,
+        password: &[u8],
+        old_valid: Duration,
+    ) -> Result<(), AdminError> {
+        self.store_password(user, password, old_valid).await
+    }
+
+    #[boxed(Send)]
+    async fn store_password(
         &self,
         user: &str,
         password: &[u8],
@@ -149,4 +177,11 @@ impl Admin {
         });
         self.change_access(changes.collect(), Duration::ZERO).await
     }
+}
+
+fn mechanisms_by_user(access: Access) -> Vec<(String, Vec<&'static str>)> {
+    let users = access.users.into_iter();
+    users
+        .map(|(name, own)| (name, own.into_keys().map(|hash| Mechanism::Scram(hash).name()).collect()))
+        .collect()
 }

@@ -9,13 +9,14 @@ use std::time::Duration;
 use crate::admin::Admin;
 use crate::connection::{ConnectionEvent, Connections, Listener};
 use crate::consumer::ConsumerBuilder;
-use crate::driver;
-use crate::driver::command::{Command, CommandSender};
+use crate::driver::command::CommandSender;
 use crate::driver::config::DriverConfig;
 use crate::driver::runtime::{Driver, Place};
+use crate::driver::{self, named};
 use crate::error::{AdminError, ConnectError};
 use crate::group::GroupBuilder;
 use crate::limits;
+use crate::platform::boxed;
 use crate::producer::ticket::{Fate, Source, Ticket};
 use crate::producer::{MultiProducerBuilder, ProducerBuilder};
 use crate::queue::QueueBuilder;
@@ -154,6 +155,11 @@ impl Client {
     /// # Cancel safety
     /// Cancel safe: ask again. The producers of the tickets may be refused from then on.
     pub async fn resolve(&self, tickets: &[Ticket]) -> Result<Vec<Fate>, AdminError> {
+        self.find_fates(tickets).await
+    }
+
+    #[boxed(Send)]
+    async fn find_fates(&self, tickets: &[Ticket]) -> Result<Vec<Fate>, AdminError> {
         let mut by_source: BTreeMap<&Source, Vec<usize>> = BTreeMap::new();
         tickets.iter().enumerate().for_each(|(place, ticket)| {
             by_source.entry(&ticket.source).or_default().push(place);
@@ -162,9 +168,9 @@ impl Client {
         for (source, places) in by_source {
             let source = source.clone();
             let after = places.iter().map(|place| tickets[*place].after).min().unwrap_or_default();
-            let records = places.iter().map(|place| tickets[*place].number).collect();
-            let ask = |reply| Command::Resolve { source, after, records, reply };
-            let found: Vec<Fate> = self.commands.request(ask).await?;
+            let records: Vec<_> = places.iter().map(|place| tickets[*place].number).collect();
+            let work = move |pool| async move { named::resolve(&pool, &source, after, &records).await };
+            let found = self.commands.call(work).await?;
             places.into_iter().zip(found).for_each(|(place, fate)| fates[place] = fate);
         }
         Ok(fates)
@@ -323,7 +329,7 @@ impl ClientBuilder {
     #[doc(hidden)]
     pub async fn dial(mut self, dialer: crate::dialer::Dialer, node: u32) -> Result<Client, ConnectError> {
         self.dialer = Some(dialer);
-        self.connect([crate::dialer::Dialer::address_of(node)]).await
+        self.start(vec![crate::dialer::Dialer::address_of(node)]).await
     }
 
     /// Starts the driver and connects to the first address that answers. One string may have several,
@@ -339,7 +345,12 @@ impl ClientBuilder {
     where
         A: Into<String>,
     {
-        let lists: Vec<String> = addresses.into_iter().map(Into::into).collect();
+        let lists = addresses.into_iter().map(Into::into).collect();
+        self.start(lists).await
+    }
+
+    #[boxed(Send)]
+    async fn start(self, lists: Vec<String>) -> Result<Client, ConnectError> {
         let is_between = |letter: char| letter.is_whitespace() || [',', ';'].contains(&letter);
         let addresses = lists.iter().flat_map(|list| list.split(is_between)).filter(|one| !one.is_empty());
         let addresses: Vec<Arc<str>> = addresses.map(Arc::from).collect();
@@ -370,7 +381,8 @@ impl ClientBuilder {
             login: self.login,
         };
         let commands = driver::start(place, config)?;
-        commands.request(|reply| Command::Connect { patience: self.wait_for_broker, reply }).await?;
+        let patience = self.wait_for_broker;
+        commands.call(move |pool| async move { pool.first_connection(patience).await }).await?;
         Ok(Client { commands, counters })
     }
 }

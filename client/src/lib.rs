@@ -72,10 +72,11 @@ pub use admin::cluster::{
     ChangeCluster, ClusterInfo, ClusterNode, GroupMember, PartitionReplicas, ReplicaState,
 };
 pub use admin::health::{ClusterHealth, Symptom};
+pub use admin::info::{GroupInfo, OffsetInfo, PartitionInfo, TopicInfo};
 pub use admin::operation::{ClusterOperation, PartitionMove};
 pub use admin::restart::NodeRestart;
 pub use admin::upgrade::{NodeRelease, UpgradeAction, UpgradeInfo};
-pub use admin::{Admin, CreateTopicBuilder, GroupInfo, OffsetInfo, PartitionInfo, TopicInfo};
+pub use admin::{Admin, CreateTopicBuilder};
 pub use block_on::{block_on, block_on_timeout};
 pub use bytes::Bytes;
 pub use client::{Client, ClientBuilder};

@@ -12,6 +12,7 @@ use crate::driver::command::{Command, CommandSender};
 use crate::error::{AdminError, ErrorCode, Refusal, TransactionError};
 use crate::group::{GroupConsumer, Rewind};
 use crate::name::check_name;
+use crate::platform::boxed;
 use crate::producer::delivery::Delivery;
 use crate::producer::identity::{Identity, OpenTransaction};
 use crate::producer::{Producer, ProducerBuilder};
@@ -83,6 +84,11 @@ impl TransactionBuilder {
     /// # Cancel safety
     /// If it is dropped, the id may have been taken over. Build again.
     pub async fn build(self) -> Result<Transaction, AdminError> {
+        self.take_over().await
+    }
+
+    #[boxed(Send)]
+    async fn take_over(self) -> Result<Transaction, AdminError> {
         let Self { commands, id, timeout, batching } = self;
         check_name("a transactional id", &id)?;
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
@@ -160,6 +166,11 @@ impl Transaction {
     /// # Cancel safety
     /// If it is dropped, the offsets may be a part of the transaction or not. Call it again, or abort.
     pub async fn commit_offsets(&mut self, consumer: &mut GroupConsumer) -> Result<(), TransactionError> {
+        self.add_offsets(consumer).await
+    }
+
+    #[boxed(Send)]
+    async fn add_offsets(&mut self, consumer: &mut GroupConsumer) -> Result<(), TransactionError> {
         self.settle().await?;
         let added = async {
             let commit = consumer.offsets_for((Arc::clone(&self.id), self.stamp), &mut self.consumers)?;
@@ -193,6 +204,12 @@ impl Transaction {
     /// [`send`](Transaction::send) complete it, and return an error that says so. If not, the transaction is
     /// still open.
     pub async fn commit(&mut self) -> Result<(), TransactionError> {
+        self.finish().await
+    }
+
+    /// Commits, unless another end was begun or records have failed.
+    #[boxed(Send)]
+    async fn finish(&mut self) -> Result<(), TransactionError> {
         let mut ending = match self.ending {
             Some(ending) => ending,
             None => {
@@ -254,6 +271,7 @@ impl Transaction {
         Err(Refusal::by_client(ErrorCode::InvalidTransaction, reason).into())
     }
 
+    #[boxed(Send)]
     async fn give_up(&mut self) -> Result<(), AdminError> {
         self.ending = Some(Ending::Abort);
         self.producers.values().for_each(|producer| producer.failures().give_up());
@@ -266,20 +284,19 @@ impl Transaction {
     async fn settle(&mut self) -> Result<(), TransactionError> {
         match self.ending {
             None => Ok(()),
-            Some(Ending::Abort) if self.consumers.is_empty() => Ok(Box::pin(self.give_up()).await?),
+            Some(Ending::Abort) if self.consumers.is_empty() => Ok(self.give_up().await?),
             // The abort rewinds the consumers, so the record that the program has in hand comes again.
-            Some(Ending::Abort | Ending::Failed(_) | Ending::Void | Ending::TimedOut) => {
-                Box::pin(self.commit()).await
-            }
+            Some(Ending::Abort | Ending::Failed(_) | Ending::Void | Ending::TimedOut) => self.finish().await,
             // `ending` stays: a program that aborts after this error must learn of the commit there too.
-            Some(Ending::Commit) => match Box::pin(self.end(true)).await {
+            Some(Ending::Commit) => match self.end(true).await {
                 Ok(()) => Err(TransactionError::AlreadyCommitted),
-                Err(error) if error.has_code(ErrorCode::FencedProducer) => Box::pin(self.commit()).await,
+                Err(error) if error.has_code(ErrorCode::FencedProducer) => self.finish().await,
                 Err(error) => Err(error.into()),
             },
         }
     }
 
+    #[boxed(Send)]
     async fn end(&mut self, is_commit: bool) -> Result<(), AdminError> {
         if !self.is_open {
             return Ok(());

@@ -1,10 +1,17 @@
 //! What is wrong with the nodes of a cluster, and how many of them it can lose.
 
+use std::sync::Arc;
+
+use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{DescribeHealthReply, NodeSymptom};
 
 use super::Admin;
-use crate::driver::command::Command;
+use crate::driver::connection::{Connection, unexpected_reply};
+use crate::driver::control::{self, too_old};
+use crate::driver::pool::Pool;
 use crate::error::AdminError;
+use crate::platform::boxed;
+use crate::session::Reply;
 
 /// The health of a cluster, or of a broker that is alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,10 +49,32 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn health(&self) -> Result<ClusterHealth, AdminError> {
-        let reply = self.commands.request(|reply| Command::Health { reply }).await?;
-        let DescribeHealthReply { survives, limit, symptoms } = reply;
-        let symptom =
-            |NodeSymptom { node, is_fault, cause, words }| Symptom { node, is_fault, cause, message: words };
-        Ok(ClusterHealth { survives, limit, symptoms: symptoms.into_iter().map(symptom).collect() })
+        self.ask_health().await
     }
+
+    #[boxed(Send)]
+    async fn ask_health(&self) -> Result<ClusterHealth, AdminError> {
+        let work = |pool: Arc<Pool>| async move {
+            let send = |connection: &Connection| {
+                if !connection.has_health() {
+                    return Err(too_old(
+                        "the broker is of an earlier release, which does not examine itself",
+                    ));
+                }
+                connection.send(Kind::DescribeHealth, 0, &())
+            };
+            match control::ask(&pool, &send).await? {
+                Reply::Health(found) => Ok(health_of(found)),
+                other => Err(unexpected_reply(&other).into()),
+            }
+        };
+        self.commands.call(work).await
+    }
+}
+
+fn health_of(reply: DescribeHealthReply) -> ClusterHealth {
+    let DescribeHealthReply { survives, limit, symptoms } = reply;
+    let symptom =
+        |NodeSymptom { node, is_fault, cause, words }| Symptom { node, is_fault, cause, message: words };
+    ClusterHealth { survives, limit, symptoms: symptoms.into_iter().map(symptom).collect() }
 }

@@ -1,15 +1,35 @@
 //! Mirrors: copies of the topics of another cluster, with the same offsets.
 
+use std::sync::Arc;
+
 use ringlog_protocol::messages::{MirrorAction, MirrorReply, MirrorRequest, MirrorState};
+use ringlog_protocol::{Kind, SITES_VERSION};
 
 use super::Admin;
-use crate::driver::command::Command;
+use crate::driver::connection::{Connection, unexpected_reply};
+use crate::driver::control::{self, too_old};
+use crate::driver::pool::Pool;
 use crate::error::AdminError;
+use crate::platform::boxed;
+use crate::session::Reply;
 
 impl Admin {
+    #[boxed(Send)]
     async fn ask_mirror(&self, name: &str, action: MirrorAction) -> Result<MirrorReply, AdminError> {
-        let ask = Box::new(MirrorRequest { name: name.to_owned(), action });
-        self.commands.request(|reply| Command::Mirror { ask, reply }).await
+        let request = MirrorRequest { name: name.to_owned(), action };
+        let work = |pool: Arc<Pool>| async move {
+            let send = |connection: &Connection| {
+                if connection.welcome().version < SITES_VERSION {
+                    return Err(too_old("the broker is of an earlier release, without mirrors"));
+                }
+                connection.send(Kind::Mirror, 0, &request)
+            };
+            match control::ask(&pool, &send).await? {
+                Reply::Mirrors(found) => Ok(found),
+                other => Err(unexpected_reply(&other).into()),
+            }
+        };
+        self.commands.call(work).await
     }
 
     /// All mirrors, and how far they are. One that was promoted is gone when its topics accept producers.

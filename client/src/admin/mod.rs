@@ -2,27 +2,27 @@
 
 pub(crate) mod cluster;
 pub(crate) mod health;
+pub(crate) mod info;
 mod mirror;
 pub(crate) mod operation;
 mod remote;
+mod requests;
 pub(crate) mod restart;
 pub(crate) mod upgrade;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use ringlog_protocol::internal_topics::AUDIT_TOPIC;
-use ringlog_protocol::messages::{
-    AlterTopic, GroupAction, GroupOffset, GroupReply, GroupRequest, ListOffsetsReply, Opened, TopicMetadata,
-};
+use ringlog_protocol::messages::{AlterTopic, CreateTopic, GroupAction, GroupOffset};
 
-use crate::driver::command::{Command, CommandSender, Sought};
+use crate::driver::command::CommandSender;
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::NEXT_LEADER_WITHIN;
-use crate::name::check_name;
+use crate::platform::boxed;
 use crate::position::Position;
-use cluster::{ChangeCluster, ClusterInfo, GroupMember, ReplicaState};
+use cluster::{ChangeCluster, ClusterInfo, ReplicaState};
+use info::{GroupInfo, OffsetInfo, TopicInfo};
 use restart::{Minimum, NodeRestart, Stop, Unseen};
 use upgrade::{UpgradeAction, UpgradeInfo};
 
@@ -57,7 +57,7 @@ impl Admin {
         config: impl IntoIterator<Item = (String, Option<String>)>,
     ) -> Result<(), AdminError> {
         let ask = AlterTopic { partitions: 0, name: name.to_owned(), config: config.into_iter().collect() };
-        self.commands.request(|reply| Command::AlterTopic { ask, reply }).await
+        requests::alter_topic(&self.commands, ask).await
     }
 
     /// Adds partitions to a topic, so that it has `partitions`. Records with a key may then go to another
@@ -67,7 +67,7 @@ impl Admin {
     /// If it is dropped, the change may be made or not.
     pub async fn add_partitions(&self, name: &str, partitions: u32) -> Result<(), AdminError> {
         let ask = AlterTopic { partitions, name: name.to_owned(), config: Vec::new() };
-        self.commands.request(|reply| Command::AlterTopic { ask, reply }).await
+        requests::alter_topic(&self.commands, ask).await
     }
 
     /// Deletes a topic and all its records.
@@ -75,8 +75,7 @@ impl Admin {
     /// # Cancel safety
     /// If it is dropped, the change may be made or not.
     pub async fn delete_topic(&self, name: &str) -> Result<(), AdminError> {
-        let name = name.to_owned();
-        self.commands.request(|reply| Command::DeleteTopic { name, reply }).await
+        requests::delete_topic(&self.commands, name).await
     }
 
     /// All topics, sorted by name.
@@ -84,8 +83,7 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn topics(&self) -> Result<Vec<TopicInfo>, AdminError> {
-        let topics = self.commands.request(|reply| Command::Topics { reply }).await?;
-        Ok(topics.into_iter().map(TopicInfo::from).collect())
+        requests::topics(&self.commands).await
     }
 
     /// One topic.
@@ -93,8 +91,7 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn topic(&self, name: &str) -> Result<TopicInfo, AdminError> {
-        let name = Arc::from(name);
-        self.commands.request(|reply| Command::Topic { name, reply }).await.map(TopicInfo::from)
+        requests::topic(&self.commands, name).await
     }
 
     /// The nodes of the cluster, and the replicas of `topic`. If a node knows no leader of the metadata
@@ -103,8 +100,7 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn cluster(&self, topic: Option<&str>) -> Result<ClusterInfo, AdminError> {
-        let topic = topic.map(str::to_owned);
-        self.commands.request(|reply| Command::Cluster { topic, reply }).await.map(ClusterInfo::from)
+        requests::cluster(&self.commands, topic).await
     }
 
     /// Changes the cluster. When this returns, the change is committed. After [`ChangeCluster::Empty`] and
@@ -114,8 +110,7 @@ impl Admin {
     /// # Cancel safety
     /// If it is dropped, the change may be made or not.
     pub async fn change_cluster(&self, change: ChangeCluster) -> Result<u32, AdminError> {
-        let change = change.into();
-        self.commands.request(|reply| Command::ChangeCluster { change, reply }).await
+        requests::change_cluster(&self.commands, change.into()).await
     }
 
     /// Describes the releases of the cluster's nodes, and decides when the level of the cluster rises.
@@ -124,8 +119,7 @@ impl Admin {
     /// # Cancel safety
     /// If it is dropped, the change may be made or not.
     pub async fn upgrade(&self, action: UpgradeAction) -> Result<UpgradeInfo, AdminError> {
-        let action = action.into();
-        self.commands.request(|reply| Command::Upgrade { action, reply }).await.map(UpgradeInfo::from)
+        requests::upgrade(&self.commands, action.into()).await
     }
 
     /// The nodes in the order in which to restart them, and whether each may stop now. The leader of the
@@ -136,9 +130,7 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn restart_plan(&self) -> Result<Vec<NodeRestart>, AdminError> {
-        let mut plan = self.needs(None).await?;
-        plan.sort_by_key(|node| node.leads_quorum);
-        Ok(plan)
+        self.needs(None).await.map(restart::with_leader_last)
     }
 
     /// Whether these nodes may stop together, such as all those of one machine. The result has the number of
@@ -150,9 +142,11 @@ impl Admin {
         Ok(self.needs(Some(nodes)).await?.remove(0))
     }
 
-    /// What needs these nodes, or each single one.
+    /// What needs the nodes `together`. With `None`, what needs each single node.
+    #[boxed(Send)]
     async fn needs(&self, together: Option<&[u32]>) -> Result<Vec<NodeRestart>, AdminError> {
-        let (topics, cluster) = (self.topics().await?, self.cluster(None).await?);
+        let topics = self.topics().await?;
+        let cluster = self.cluster(None).await?;
         let mut running = Vec::new();
         for known in cluster.nodes.iter().filter(|known| known.is_running) {
             // The cluster notices the end of a node only after a while, so each one must answer a request.
@@ -173,10 +167,11 @@ impl Admin {
         };
         let needs_racks = topics.iter().any(|topic| number(&topic.config, "min.insync.racks") > 1);
         let rack_of = &if needs_racks { self.operation().await?.racks } else { BTreeMap::new() };
-        let (mut seen, sees_audit) = (Vec::new(), topics.iter().any(|topic| topic.name == AUDIT_TOPIC));
+        let sees_audit = topics.iter().any(|topic| topic.name == AUDIT_TOPIC);
+        let mut seen = Vec::new();
         for TopicInfo { name, config, .. } in topics {
             let partitions = match self.cluster(Some(&name)).await {
-                // It was deleted since.
+                // The topic was deleted since.
                 Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UnknownTopic => continue,
                 described => described?.partitions,
             };
@@ -201,7 +196,7 @@ impl Admin {
     /// The version of the broker that this client is connected to, such as `0.2.0`.
     /// [`upgrade`](Admin::upgrade) has those of all brokers of a cluster. Cancel safe.
     pub async fn broker_version(&self) -> Result<String, AdminError> {
-        self.commands.request(|reply| Command::BrokerVersion { reply }).await
+        requests::broker_version(&self.commands).await
     }
 
     /// The replicas of a topic on one node.
@@ -209,8 +204,7 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn replicas(&self, node: u32, topic_id: u64) -> Result<Vec<ReplicaState>, AdminError> {
-        let found = self.commands.request(|reply| Command::Replicas { node, topic_id, reply }).await?;
-        Ok(found.into_iter().map(ReplicaState::from).collect())
+        requests::replicas(&self.commands, node, topic_id).await
     }
 
     /// The names and the states of all consumer groups.
@@ -218,7 +212,7 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn groups(&self) -> Result<Vec<(String, String)>, AdminError> {
-        self.commands.request(|reply| Command::Groups { reply }).await
+        requests::groups(&self.commands).await
     }
 
     /// One consumer group: its members, and the offsets that it has committed.
@@ -226,15 +220,7 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn group(&self, name: &str) -> Result<GroupInfo, AdminError> {
-        match self.ask_group(name, GroupAction::Describe).await? {
-            GroupReply::Described { state, assignor, members, offsets } => {
-                let offsets =
-                    offsets.into_iter().map(|one| ((one.topic, one.partition), one.offset)).collect();
-                let members = members.into_iter().map(GroupMember::from).collect();
-                Ok(GroupInfo { state, assignor, members, offsets })
-            }
-            _ => Err(AdminError::BadAnswer { reason: "it does not describe a group".into() }),
-        }
+        requests::group(&self.commands, name).await
     }
 
     /// Sets the next offsets of a consumer group without members, by topic and partition.
@@ -249,7 +235,7 @@ impl Admin {
         let offset = |((topic, partition), offset)| GroupOffset { topic, partition, offset };
         let offsets = offsets.into_iter().map(offset).collect();
         let commit = GroupAction::Commit { member: String::new(), epoch: -1, offsets };
-        self.ask_group(name, commit).await.map(drop)
+        requests::ask_group(&self.commands, name, commit).await.map(drop)
     }
 
     /// Deletes a consumer group without members, and its offsets.
@@ -257,13 +243,7 @@ impl Admin {
     /// # Cancel safety
     /// If it is dropped, the change may be made or not.
     pub async fn delete_group(&self, name: &str) -> Result<(), AdminError> {
-        self.ask_group(name, GroupAction::Delete).await.map(drop)
-    }
-
-    async fn ask_group(&self, name: &str, action: GroupAction) -> Result<GroupReply, AdminError> {
-        check_name("the name of a group", name)?;
-        let ask = GroupRequest { group: name.to_owned(), action };
-        self.commands.request(|reply| Command::Group { ask, patience: NEXT_LEADER_WITHIN, reply }).await
+        requests::ask_group(&self.commands, name, GroupAction::Delete).await.map(drop)
     }
 
     /// The offset that a position in a partition means now. For a time, it is the offset of the first record
@@ -287,11 +267,7 @@ impl Admin {
         at: Position,
         patience: Duration,
     ) -> Result<OffsetInfo, AdminError> {
-        let (topic, at) = (Arc::from(topic), Sought { position: at.into(), is_committed: false });
-        let ask = |reply| Command::Offsets { topic, partition, at, patience, reply };
-        let (opened, found) = self.commands.request(ask).await?;
-        let Opened { topic_id, quarantined, .. } = opened;
-        Ok(OffsetInfo { topic_id, quarantined, ..OffsetInfo::from(found) })
+        requests::offsets(&self.commands, topic, partition, at.into(), patience).await
     }
 }
 
@@ -324,90 +300,6 @@ impl CreateTopicBuilder {
     /// If it is dropped, the change may be made or not.
     pub async fn send(self) -> Result<TopicInfo, AdminError> {
         let Self { commands, name, partitions, config } = self;
-        let topic =
-            commands.request(|reply| Command::CreateTopic { name, partitions, config, reply }).await?;
-        Ok(TopicInfo::from(topic))
-    }
-}
-
-/// A topic and its settings.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TopicInfo {
-    /// Its name.
-    pub name: String,
-    /// Its id, which is never used for another topic.
-    pub id: u64,
-    /// Its partitions, by number.
-    pub partitions: Vec<PartitionInfo>,
-    /// Its configuration.
-    pub config: Vec<(String, String)>,
-}
-
-/// A partition and its leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PartitionInfo {
-    /// Its number in the topic, from 0.
-    pub partition: u32,
-    /// The shard that owns it.
-    pub shard: u32,
-    /// The node that leads it.
-    pub leader: u32,
-    /// The epoch of its current leader.
-    pub leader_epoch: i32,
-}
-
-/// A consumer group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupInfo {
-    /// Its state, as in Kafka: `Empty` without members, `Stable` when all have their partitions.
-    pub state: String,
-    /// How its partitions are assigned.
-    pub assignor: String,
-    /// Its members.
-    pub members: Vec<GroupMember>,
-    /// The next offset to read, by topic and partition.
-    pub offsets: BTreeMap<(String, u32), i64>,
-}
-
-/// The offset of a position, and the range of offsets that can be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OffsetInfo {
-    /// The topic's id. Offsets are not valid in another topic with the same name.
-    pub topic_id: u64,
-    /// Whether the partition is damaged and refuses records. Its undamaged records can still be read.
-    pub quarantined: bool,
-    /// The offset.
-    pub offset: i64,
-    /// For a time: the timestamp of the record at `offset`, in Unix milliseconds.
-    pub timestamp_ms: Option<i64>,
-    /// The first offset in the log.
-    pub start_offset: i64,
-    /// The offset after the last record that may be read.
-    pub high_watermark: i64,
-}
-
-/// For programs that speak the protocol themselves. The reply does not name the topic, so its id is 0.
-impl From<ListOffsetsReply> for OffsetInfo {
-    fn from(found: ListOffsetsReply) -> Self {
-        OffsetInfo {
-            topic_id: 0,
-            quarantined: false,
-            offset: found.offset,
-            timestamp_ms: (found.timestamp >= 0).then_some(found.timestamp),
-            start_offset: found.start_offset,
-            high_watermark: found.high_watermark,
-        }
-    }
-}
-
-impl From<TopicMetadata> for TopicInfo {
-    fn from(topic: TopicMetadata) -> Self {
-        let partitions = topic.partitions.iter().map(|p| PartitionInfo {
-            partition: p.partition,
-            shard: p.shard,
-            leader: p.leader,
-            leader_epoch: p.leader_epoch,
-        });
-        Self { name: topic.name, id: topic.id, partitions: partitions.collect(), config: topic.config }
+        requests::create_topic(&commands, CreateTopic { name, partitions, config }).await
     }
 }

@@ -1,12 +1,18 @@
 //! The settings of a cluster, its racks, and the partitions that move.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ringlog_protocol::messages::{self, Operate, OperateReply};
+use ringlog_protocol::{Kind, OPERATE_VERSION};
 
 use super::Admin;
-use crate::driver::command::Command;
+use crate::driver::connection::{Connection, unexpected_reply};
+use crate::driver::control::{self, too_old};
+use crate::driver::pool::Pool;
 use crate::error::AdminError;
+use crate::platform::boxed;
+use crate::session::Reply;
 
 /// The reply has this among the settings.
 const BALANCE_CANCELLED: &str = "balance.cancelled";
@@ -57,15 +63,57 @@ fn unless_empty(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-fn of_move(one: messages::PartitionMove) -> PartitionMove {
-    let messages::PartitionMove { topic, topic_id, partition, leader, adding, removing, obstacle } = one;
-    let (leader, obstacle) = ((leader > 0).then_some(leader), unless_empty(obstacle));
-    PartitionMove { topic, topic_id, partition, leader, adding, removing, obstacle }
+fn moves_of(moves: Vec<messages::PartitionMove>) -> Vec<PartitionMove> {
+    let public = |one: messages::PartitionMove| PartitionMove {
+        topic: one.topic,
+        topic_id: one.topic_id,
+        partition: one.partition,
+        leader: (one.leader > 0).then_some(one.leader),
+        adding: one.adding,
+        removing: one.removing,
+        obstacle: unless_empty(one.obstacle),
+    };
+    moves.into_iter().map(public).collect()
+}
+
+fn operation_of(reply: OperateReply) -> ClusterOperation {
+    let OperateReply { settings, places, crowded, is_balancing, leaving, moves } = reply;
+    let moves = moves_of(moves);
+    let mut operation = ClusterOperation { crowded, is_balancing, moves, ..ClusterOperation::default() };
+    operation.settings.extend(settings);
+    operation.is_balance_cancelled = operation.settings.remove(BALANCE_CANCELLED).is_some();
+    for (node, rack, machine) in places {
+        if !rack.is_empty() {
+            operation.racks.insert(node, rack);
+        }
+        if !machine.is_empty() {
+            operation.machines.insert(node, machine);
+        }
+    }
+    for (node, obstacle) in leaving {
+        operation.leaving.insert(node, unless_empty(obstacle));
+    }
+    operation
 }
 
 impl Admin {
-    async fn operate(&self, ask: Operate) -> Result<OperateReply, AdminError> {
-        self.commands.request(|reply| Command::Operate { ask, reply }).await
+    #[boxed(Send)]
+    async fn operate(&self, request: Operate) -> Result<OperateReply, AdminError> {
+        let work = |pool: Arc<Pool>| async move {
+            let send = |connection: &Connection| {
+                if connection.welcome().version < OPERATE_VERSION {
+                    return Err(too_old(
+                        "the broker is of an earlier release, without settings of the cluster and a list of moves",
+                    ));
+                }
+                connection.send(Kind::Operate, 0, &request)
+            };
+            match control::ask(&pool, &send).await? {
+                Reply::Operation(found) => Ok(*found),
+                other => Err(unexpected_reply(&other).into()),
+            }
+        };
+        self.commands.call(work).await
     }
 
     /// The settings, racks, goals and moves of the cluster.
@@ -76,25 +124,7 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn operation(&self) -> Result<ClusterOperation, AdminError> {
-        let OperateReply { settings, places, crowded, is_balancing, leaving, moves } =
-            self.operate(Operate::Describe).await?;
-        let mut settings = BTreeMap::from_iter(settings);
-        Ok(ClusterOperation {
-            is_balance_cancelled: settings.remove(BALANCE_CANCELLED).is_some(),
-            settings,
-            racks: places
-                .iter()
-                .filter_map(|(node, rack, _)| Some((*node, unless_empty(rack.clone())?)))
-                .collect(),
-            machines: places
-                .into_iter()
-                .filter_map(|(node, _, name)| Some((node, unless_empty(name)?)))
-                .collect(),
-            crowded,
-            is_balancing,
-            leaving: leaving.into_iter().map(|(node, obstacle)| (node, unless_empty(obstacle))).collect(),
-            moves: moves.into_iter().map(of_move).collect(),
-        })
+        self.operate(Operate::Describe).await.map(operation_of)
     }
 
     /// Changes settings of the cluster, such as `move.rate`: all of them, or none. `None` removes one.
@@ -119,7 +149,7 @@ impl Admin {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn plan_balance(&self) -> Result<Vec<PartitionMove>, AdminError> {
-        Ok(self.operate(Operate::PlanBalance).await?.moves.into_iter().map(of_move).collect())
+        Ok(moves_of(self.operate(Operate::PlanBalance).await?.moves))
     }
 
     /// Drains a node, and begins to move each of its replicas to the node `by`. The cluster goes on with that

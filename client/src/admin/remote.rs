@@ -1,10 +1,17 @@
 //! The object store of a cluster, its restore points, and restores.
 
+use std::sync::Arc;
+
 use ringlog_protocol::messages::{RemoteReply, RemoteRequest, RemoteStatus};
+use ringlog_protocol::{Kind, REMOTE_VERSION};
 
 use super::Admin;
-use crate::driver::command::Command;
+use crate::driver::connection::{Connection, unexpected_reply};
+use crate::driver::control::{self, too_old};
+use crate::driver::pool::Pool;
 use crate::error::AdminError;
+use crate::platform::boxed;
+use crate::session::Reply;
 
 impl Admin {
     /// The state of the object store, of the topics in it, and of a restore. The store is not asked.
@@ -26,7 +33,23 @@ impl Admin {
     /// # Cancel safety
     /// A request that was sent has its effect.
     pub async fn remote(&self, request: RemoteRequest) -> Result<RemoteReply, AdminError> {
-        let ask = Box::new(request);
-        self.commands.request(|reply| Command::Remote { ask, reply }).await
+        self.ask_remote(request).await
+    }
+
+    #[boxed(Send)]
+    async fn ask_remote(&self, request: RemoteRequest) -> Result<RemoteReply, AdminError> {
+        let work = |pool: Arc<Pool>| async move {
+            let send = |connection: &Connection| {
+                if connection.welcome().version < REMOTE_VERSION {
+                    return Err(too_old("the broker is of an earlier release, without an object store"));
+                }
+                connection.send(Kind::Remote, 0, &request)
+            };
+            match control::ask(&pool, &send).await? {
+                Reply::Remote(found) => Ok(*found),
+                other => Err(unexpected_reply(&other).into()),
+            }
+        };
+        self.commands.call(work).await
     }
 }

@@ -31,7 +31,15 @@ impl NodeRestart {
     }
 }
 
-/// What the records of a topic need in sync.
+/// Moves the leader of the metadata quorum to the end of a plan. The other nodes keep their order.
+pub(super) fn with_leader_last(mut plan: Vec<NodeRestart>) -> Vec<NodeRestart> {
+    if let Some(leader) = plan.iter().position(|node| node.leads_quorum) {
+        plan[leader..].rotate_left(1);
+    }
+    plan
+}
+
+/// The in-sync replicas that the records of a topic need.
 pub(crate) struct Minimum<'a> {
     pub replicas: usize,
     pub racks: usize,

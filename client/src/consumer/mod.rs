@@ -22,9 +22,10 @@ use futures_core::Stream;
 
 use crate::driver::command::{Command, CommandSender};
 use crate::error::{AdminError, ConsumeError, OpenError, PartitionError};
+use crate::platform::boxed;
 use crate::position::Position;
 use crate::record::{ConsumedBatch, ConsumedRecord};
-use event::ConsumerEvent;
+use event::{ConsumerEvent, TopicPartition};
 use inbox::Reading;
 use partition_stream::PartitionStream;
 use plan::{ConsumerPlan, OffsetReset};
@@ -131,13 +132,22 @@ impl ConsumerBuilder {
     ///
     /// Cancel safe: nothing is left of the consumer.
     pub async fn build(self) -> Result<Consumer, OpenError> {
+        self.open().await
+    }
+
+    #[boxed(Send)]
+    async fn open(self) -> Result<Consumer, OpenError> {
         let Self { commands, topic, mut plan } = self;
         if let Some(partitions) = &mut plan.partitions {
             partitions.sort_unstable();
             partitions.dedup();
         }
-        let (own, name) = (commands.clone(), Arc::clone(&topic));
-        let open = |reply| Command::OpenConsumer { topic: name, plan, commands: own, reply };
+        let open = |reply| Command::OpenConsumer {
+            topic: Arc::clone(&topic),
+            plan,
+            commands: commands.clone(),
+            reply,
+        };
         let (endpoint, topic_id) = commands.request(open).await?;
         Ok(Consumer { reader: Reader::new(Arc::new(endpoint), None), topic, topic_id })
     }
@@ -218,13 +228,21 @@ impl Consumer {
     ///
     /// Cancel safe: it changes nothing.
     pub async fn lag(&self) -> Result<BTreeMap<u32, i64>, AdminError> {
-        Ok(self.reader.lag().await?.into_iter().map(|(name, lag)| (name.partition, lag)).collect())
+        self.reader.lag().await.map(by_partition)
     }
 
     /// From now on, the records of a partition come from a stream of its own, which another task can read.
     pub fn partition_stream(&mut self, partition: u32) -> Result<PartitionStream, PartitionError> {
         PartitionStream::split(&mut self.reader, &self.topic, partition)
     }
+}
+
+fn by_partition(lags: BTreeMap<TopicPartition, i64>) -> BTreeMap<u32, i64> {
+    let mut by_partition = BTreeMap::new();
+    for (name, lag) in lags {
+        by_partition.insert(name.partition, lag);
+    }
+    by_partition
 }
 
 impl Stream for Consumer {

@@ -16,9 +16,11 @@ use super::event::{ConsumerEvent, TopicPartition};
 use super::inbox::{Inbox, Interruption, QueueId, Queues, Round, Taken};
 use super::pace::Pace;
 use super::unpack::unpack;
-use crate::driver::command::{Command, Endpoint, Sought};
+use crate::driver::command::Endpoint;
+use crate::driver::offsets::{self, Sought};
 use crate::error::{AdminError, ConsumeError, PartitionError};
 use crate::limits::{NEXT_LEADER_WITHIN, OFFSETS_ASKED_AT_ONCE};
+use crate::platform::boxed;
 use crate::position::Position;
 use crate::record::{ConsumedBatch, ConsumedRecord};
 
@@ -184,6 +186,7 @@ impl Reader {
     }
 
     /// Goes on at another position. The end of the partition is looked up first, so that it is fixed.
+    #[boxed(Send)]
     pub async fn seek(&mut self, topic: &str, partition: u32, to: Position) -> Result<(), PartitionError> {
         self.with(|queues| queues.find(topic, partition))?;
         let to = match to.into() {
@@ -206,6 +209,7 @@ impl Reader {
     }
 
     /// Asks the brokers how many offsets each partition has after its position.
+    #[boxed(Send)]
     pub async fn lag(&self) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
         let lag_of = |(name, position): (TopicPartition, messages::Position)| async move {
             let at = self.position(&name.topic, name.partition).map_or(position, messages::Position::Offset);
@@ -224,9 +228,10 @@ async fn look_up(
     position: messages::Position,
 ) -> Result<messages::ListOffsetsReply, AdminError> {
     let at = Sought { position, is_committed: endpoint.shared.reading.committed };
-    let (topic, partition, patience) = (Arc::clone(&name.topic), name.partition, NEXT_LEADER_WITHIN);
-    let ask = |reply| Command::Offsets { topic, partition, at, patience, reply };
-    endpoint.commands.request(ask).await.map(|(_, found)| found)
+    let TopicPartition { topic, partition } = name.clone();
+    let work =
+        move |pool| async move { offsets::find(&pool, &topic, partition, at, NEXT_LEADER_WITHIN).await };
+    endpoint.commands.call(work).await.map(|(_, found)| found)
 }
 
 /// Polls a reader without a group until it has something that the caller's type can say.

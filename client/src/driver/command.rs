@@ -8,173 +8,51 @@
 //! driver runs at least until the reply is received. If the `build` was cancelled, dropping the endpoint
 //! rings the doorbell.
 //!
+//! The crate that awaits a future compiles it. So each public function that sends a command awaits a private
+//! one with `#[boxed(Send)]`, and the crates of applications do not compile the command and its work again.
+//!
 //! After fork(2), the child has no driver. So it does not wait for replies, and all its endpoints are closed.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlog_protocol::messages::{
-    AccessReply, AccessRequest, AlterTopic, ChangeCluster, DescribeClusterReply, DescribeHealthReply,
-    GroupReply, GroupRequest, ListOffsetsReply, MirrorReply, MirrorRequest, Opened, Operate, OperateReply,
-    Position, QueueReply, QueueRequest, RemoteReply, RemoteRequest, ReplicaState, TopicMetadata,
-    TransactionReply, TransactionRequest, UpgradeAction, UpgradeReply,
-};
+use futures_util::future::BoxFuture;
+use ringlog_protocol::messages::{TransactionReply, TransactionRequest};
 
 use super::doorbell::{Doorbell, EndpointId, Shared};
+use super::pool::Pool;
 use super::runtime::EventLoop;
-use super::worker::WorkerEnd;
 use crate::block_on;
 use crate::consumer::inbox::Inbox;
-use crate::consumer::plan::{ConsumerPlan, MemberPlan, WorkerPlan};
+use crate::consumer::plan::{ConsumerPlan, MemberPlan};
 use crate::error::{AdminError, ConnectError, OpenError};
-use crate::group::membership::{Commit, Joined, Membership};
+use crate::group::membership::Joined;
 use crate::limits;
 use crate::platform::{mailbox, oneshot, process_id};
 use crate::producer::accumulator::{Accumulator, ProducerSettings};
-use crate::producer::identity::NamedStart;
-use crate::producer::ticket::{Fate, RecordNumber, Source};
-use crate::record::ConsumedRecord;
 
 /// Takes the reply to one command. The receiver may have been dropped.
 pub(crate) type ReplyTo<T, E> = oneshot::Sender<Result<T, E>>;
 
-/// A position whose offset is looked up.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Sought {
-    pub position: Position,
-    /// It is for a reader of committed records, whose end is before any open transaction.
-    pub is_committed: bool,
-}
-
 #[derive(Debug)]
 pub(crate) enum Command {
-    Connect {
-        /// How long to wait for a broker.
-        patience: Duration,
-        reply: ReplyTo<(), ConnectError>,
-    },
-    CreateTopic {
-        name: String,
-        partitions: u32,
-        config: Vec<(String, String)>,
-        reply: ReplyTo<TopicMetadata, AdminError>,
-    },
-    AlterTopic {
-        ask: AlterTopic,
-        reply: ReplyTo<(), AdminError>,
-    },
-    DeleteTopic {
-        name: String,
-        reply: ReplyTo<(), AdminError>,
-    },
-    Topics {
-        reply: ReplyTo<Vec<TopicMetadata>, AdminError>,
-    },
-    Topic {
-        name: Arc<str>,
-        reply: ReplyTo<TopicMetadata, AdminError>,
-    },
-    Offsets {
-        topic: Arc<str>,
-        partition: u32,
-        at: Sought,
-        /// How long this waits for a leader.
-        patience: Duration,
-        reply: ReplyTo<(Opened, ListOffsetsReply), AdminError>,
-    },
-    Cluster {
-        topic: Option<String>,
-        reply: ReplyTo<DescribeClusterReply, AdminError>,
-    },
-    ChangeCluster {
-        change: ChangeCluster,
-        reply: ReplyTo<u32, AdminError>,
-    },
-    /// Asks the broker that has a group.
-    Group {
-        ask: GroupRequest,
-        /// How long to wait for that broker.
-        patience: Duration,
-        reply: ReplyTo<GroupReply, AdminError>,
-    },
-    /// Names all groups.
-    Groups {
-        reply: ReplyTo<Vec<(String, String)>, AdminError>,
-    },
+    /// Work that needs only the driver's connections.
+    Request(Request),
     JoinGroup {
         plan: MemberPlan,
         commands: CommandSender,
         reply: ReplyTo<(Endpoint<Inbox>, Joined), AdminError>,
-    },
-    /// Stores offsets of a member. The reply says whether it still had all their partitions.
-    Commit {
-        member: Arc<Membership>,
-        commit: Commit,
-        reply: ReplyTo<bool, AdminError>,
-    },
-    LeaveGroup {
-        member: Arc<Membership>,
-        deadline: Duration,
-        awaits_marks: bool,
-        reply: ReplyTo<(), AdminError>,
     },
     /// Asks the broker that has a transactional id.
     Transact {
         ask: TransactionRequest,
         reply: ReplyTo<TransactionReply, AdminError>,
     },
-    /// Finds records of a named producer, by their sequence numbers.
-    Resolve {
-        source: Source,
-        /// They are not before this offset.
-        after: i64,
-        records: Vec<RecordNumber>,
-        reply: ReplyTo<Vec<Fate>, AdminError>,
-    },
-    /// Finds the last batch of a named producer.
-    LastWritten {
-        topic: Arc<str>,
-        topic_id: u64,
-        partition: u32,
-        start: NamedStart,
-        reply: ReplyTo<Vec<ConsumedRecord>, AdminError>,
-    },
-    Replicas {
-        node: u32,
-        topic_id: u64,
-        reply: ReplyTo<Vec<ReplicaState>, AdminError>,
-    },
-    #[cfg_attr(not(feature = "tls"), expect(dead_code))]
-    Access {
-        ask: AccessRequest,
-        reply: ReplyTo<AccessReply, AdminError>,
-    },
-    BrokerVersion {
-        reply: ReplyTo<String, AdminError>,
-    },
-    Operate {
-        ask: Operate,
-        reply: ReplyTo<OperateReply, AdminError>,
-    },
-    Mirror {
-        ask: Box<MirrorRequest>,
-        reply: ReplyTo<MirrorReply, AdminError>,
-    },
-    Remote {
-        ask: Box<RemoteRequest>,
-        reply: ReplyTo<RemoteReply, AdminError>,
-    },
-    Health {
-        reply: ReplyTo<DescribeHealthReply, AdminError>,
-    },
-    Upgrade {
-        action: UpgradeAction,
-        reply: ReplyTo<UpgradeReply, AdminError>,
-    },
     OpenProducer {
         topic: Arc<str>,
         settings: ProducerSettings,
-        /// The name that it keeps over restarts.
+        /// The name that the producer keeps over restarts.
         name: Option<Arc<str>>,
         commands: CommandSender,
         reply: ReplyTo<Endpoint<Accumulator>, OpenError>,
@@ -184,15 +62,6 @@ pub(crate) enum Command {
         deadline: Duration,
         reply: ReplyTo<(), ()>,
     },
-    Queue {
-        ask: QueueRequest,
-        reply: ReplyTo<QueueReply, AdminError>,
-    },
-    OpenQueue {
-        plan: WorkerPlan,
-        commands: CommandSender,
-        reply: ReplyTo<WorkerEnd, AdminError>,
-    },
     OpenConsumer {
         topic: Arc<str>,
         plan: ConsumerPlan,
@@ -200,6 +69,25 @@ pub(crate) enum Command {
         /// Also the id of the topic.
         reply: ReplyTo<(Endpoint<Inbox>, u64), OpenError>,
     },
+}
+
+impl Command {
+    /// A command that runs `work` as a task of the driver. `work` sends its reply itself.
+    pub fn request<F>(work: impl FnOnce(Arc<Pool>) -> F + Send + 'static) -> Command
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        Command::Request(Request(Box::new(|pool| Box::pin(work(pool)))))
+    }
+}
+
+/// Makes the future of a [`Command::Request`].
+pub(crate) struct Request(pub Box<dyn FnOnce(Arc<Pool>) -> BoxFuture<'static, ()> + Send>);
+
+impl fmt::Debug for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Request")
+    }
 }
 
 /// The driver's end of the command queue and the doorbell.
@@ -260,6 +148,16 @@ impl CommandSender {
         }
     }
 
+    /// Runs `work` as a task of the driver, and returns its result. The task goes on if this is dropped.
+    pub async fn call<T, E, F>(&self, work: impl FnOnce(Arc<Pool>) -> F + Send + 'static) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<ConnectError> + Send + 'static,
+        F: Future<Output = Result<T, E>> + Send + 'static,
+    {
+        self.request(|reply| Command::request(|pool| async move { reply.send(work(pool).await) })).await
+    }
+
     /// Asks the driver to check an endpoint's shared state. False: the driver has ended.
     pub fn ring(&self, id: EndpointId) -> bool {
         self.has_driver() && self.doorbell.ring(id)
@@ -303,7 +201,8 @@ mod tests {
         let (mut sender, _receiver) = CommandSender::new();
         assert!(sender.ring(1));
         sender.process += 1;
-        let asked = block_on_timeout(Duration::from_secs(5), sender.ask(|reply| Command::Topics { reply }));
+        let close = |reply| Command::CloseProducer { id: 1, deadline: Duration::ZERO, reply };
+        let asked = block_on_timeout(Duration::from_secs(5), sender.ask(close));
         assert!(matches!(asked, Some(None)));
         assert!(!sender.ring(1));
     }

@@ -41,7 +41,7 @@ impl Drop for Turn<'_> {
 
 /// Stores offsets. Returns false if the member does not have all their partitions any more; a transaction
 /// then gets none of them. Nothing more is sent when `is_wanted` returns false.
-pub(super) async fn commit(
+pub(crate) async fn commit(
     pool: &Arc<Pool>,
     member: &Membership,
     commit: Commit,

@@ -13,10 +13,10 @@ use ringlog_protocol::messages::{
     GroupAction, GroupOffset, ListOffsetsReply, MemberRequest, Position, TopicMetadata,
 };
 
-use super::command::Sought;
+use super::commits;
 use super::coordinators::ask_group;
+use super::offsets::{self, Sought};
 use super::pool::Pool;
-use super::{commits, control};
 use crate::consumer::event::TopicPartition;
 use crate::error::{AdminError, ErrorCode};
 use crate::group::membership::Membership;
@@ -116,7 +116,7 @@ async fn commit_starts(
 ) -> Result<i64, AdminError> {
     let look_up = |name: TopicPartition| async move {
         let at = Sought { position, is_committed: member.plan.reading.committed };
-        let (_, found) = control::offsets(pool, &name.topic, name.partition, at, NEXT_LEADER_WITHIN).await?;
+        let (_, found) = offsets::find(pool, &name.topic, name.partition, at, NEXT_LEADER_WITHIN).await?;
         Ok::<_, AdminError>((name, found))
     };
     let mut starts: Vec<(TopicPartition, ListOffsetsReply)> =

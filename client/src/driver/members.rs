@@ -87,7 +87,7 @@ async fn follow_pattern(pool: &Arc<Pool>, member: &Membership) {
 }
 
 /// Stops reading, commits what is processed, and leaves the group, all within `deadline`.
-pub(super) async fn leave(
+pub(crate) async fn leave(
     pool: &Arc<Pool>,
     member: &Membership,
     deadline: Duration,

@@ -14,12 +14,12 @@
 mod assignment;
 mod backoff;
 pub(crate) mod command;
-mod commits;
+pub(crate) mod commits;
 pub(crate) mod config;
-mod connection;
+pub(crate) mod connection;
 mod consumers;
-mod control;
-mod coordinators;
+pub(crate) mod control;
+pub(crate) mod coordinators;
 mod current;
 pub(crate) mod doorbell;
 mod group_starts;
@@ -29,16 +29,17 @@ mod known_topic;
 pub(crate) mod lock;
 #[cfg(feature = "tls")]
 mod login;
-mod members;
-mod named;
+pub(crate) mod members;
+pub(crate) mod named;
 mod near;
-mod next_leader;
-mod node_shard;
+pub(crate) mod next_leader;
+pub(crate) mod node_shard;
 pub(crate) mod notify;
 mod numbering;
+pub(crate) mod offsets;
 mod partition_sender;
-mod pool;
-mod queues;
+pub(crate) mod pool;
+pub(crate) mod queues;
 mod race;
 pub(crate) mod runtime;
 mod shared;
@@ -68,7 +69,7 @@ use crate::limits;
 use crate::producer::accumulator::{Accumulator, ProducerSettings};
 use crate::producer::topic_rules::{BatchLimits, TopicRules};
 use crate::statistics::Counters;
-use command::{Command, CommandReceiver, CommandSender, Endpoint};
+use command::{Command, CommandReceiver, CommandSender, Endpoint, Request};
 use config::DriverConfig;
 use consumers::ConsumerEntry;
 use doorbell::{Bell, Doorbell, EndpointId};
@@ -164,60 +165,12 @@ impl Engine {
     }
 
     async fn execute(self: Arc<Self>, command: Command) {
-        let pool = &self.pool;
-        // Sending fails only if the application has dropped the receiver of the reply.
         match command {
-            Command::Connect { patience, reply } => reply.send(pool.first_connection(patience).await),
-            Command::CreateTopic { name, partitions, config, reply } => {
-                reply.send(control::create_topic(pool, name, partitions, config).await)
-            }
-            Command::AlterTopic { ask, reply } => reply.send(control::alter_topic(pool, &ask).await),
-            Command::DeleteTopic { name, reply } => reply.send(control::delete_topic(pool, name).await),
-            Command::Topics { reply } => reply.send(control::topics(pool).await),
-            Command::Topic { name, reply } => {
-                reply.send(pool.current_topic(&name).await.map(|topic| (*topic).clone()));
-            }
-            Command::Offsets { topic, partition, at, patience, reply } => {
-                reply.send(control::offsets(pool, &topic, partition, at, patience).await);
-            }
-            Command::Cluster { topic, reply } => reply.send(control::cluster(pool, topic).await),
-            Command::ChangeCluster { change, reply } => {
-                reply.send(control::change_cluster(pool, &change).await);
-            }
-            Command::Group { ask, patience, reply } => {
-                let answer =
-                    coordinators::ask_group(pool, &ask.into(), patience, || !reply.is_closed()).await;
-                reply.send(answer);
-            }
-            Command::Groups { reply } => reply.send(control::groups(pool).await),
+            Command::Request(Request(work)) => work(Arc::clone(&self.pool)).await,
             Command::JoinGroup { plan, commands, reply } => reply.send(self.join(plan, commands).await),
-            Command::Commit { member, commit, reply } => {
-                let (patience, is_wanted) = (limits::COORDINATOR_WITHIN, || !reply.is_closed());
-                let answer = commits::commit(pool, &member, commit, patience, is_wanted).await;
-                reply.send(answer);
-            }
-            Command::LeaveGroup { member, deadline, awaits_marks, reply } => {
-                reply.send(members::leave(pool, &member, deadline, awaits_marks).await);
-            }
-            Command::Replicas { node, topic_id, reply } => {
-                reply.send(control::replicas(pool, node, topic_id).await);
-            }
-            Command::BrokerVersion { reply } => reply.send(control::broker_version(pool).await),
-            Command::Health { reply } => reply.send(control::health(pool).await),
-            Command::Mirror { ask, reply } => reply.send(control::mirror(pool, &ask).await),
-            Command::Remote { ask, reply } => reply.send(control::remote(pool, &ask).await),
-            Command::Operate { ask, reply } => reply.send(control::operate(pool, &ask).await),
-            Command::Upgrade { action, reply } => reply.send(control::upgrade(pool, action).await),
-            Command::Access { ask, reply } => reply.send(control::access(pool, &ask).await),
             Command::Transact { ask, reply } => {
                 let answer = self.transact(&ask, || !reply.is_closed()).await;
                 reply.send(answer);
-            }
-            Command::Resolve { source, after, records, reply } => {
-                reply.send(named::resolve(pool, &source, after, &records).await);
-            }
-            Command::LastWritten { topic, topic_id, partition, start, reply } => {
-                reply.send(named::last_written(pool, &topic, topic_id, partition, start).await);
             }
             Command::OpenProducer { topic, settings, name, commands, reply } => {
                 reply.send(self.open_producer(topic, settings, name, commands).await);
@@ -225,10 +178,6 @@ impl Engine {
             Command::CloseProducer { id, deadline, reply } => {
                 self.retire(id, deadline).await;
                 reply.send(Ok(()));
-            }
-            Command::Queue { ask, reply } => reply.send(queues::ask(pool, &ask).await),
-            Command::OpenQueue { plan, commands, reply } => {
-                reply.send(queues::open(pool, plan, commands).await)
             }
             Command::OpenConsumer { topic, plan, commands, reply } => {
                 reply.send(self.open_consumer(topic, plan, commands).await)

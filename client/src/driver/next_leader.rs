@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::backoff::Backoff;
 use super::pool::Pool;
-use crate::error::AdminError;
+use crate::error::{AdminError, ErrorCode};
 use crate::platform::{Instant, now};
 
 /// The time in which a partition gets its next leader.
@@ -40,4 +40,9 @@ pub(crate) fn is_temporary(pool: &Pool, error: &AdminError) -> bool {
         AdminError::Connect(_) | AdminError::OutcomeUnknown => true,
         _ => false,
     }
+}
+
+/// Whether another broker may answer soon.
+pub(crate) fn is_without_leader(pool: &Pool, error: &AdminError) -> bool {
+    error.has_code(ErrorCode::NotLeader) || pool.is_cluster() && is_temporary(pool, error)
 }

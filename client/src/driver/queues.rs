@@ -15,6 +15,7 @@ use ringlog_protocol::messages::{Jobs, QueueAction, QueueReply, QueueRequest, Wo
 use super::backoff::Backoff;
 use super::command::CommandSender;
 use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
+use super::control::{self, too_old};
 use super::lock::Lock;
 use super::notify::Notify;
 use super::pool::Pool;
@@ -24,19 +25,20 @@ use crate::consumer::event::TopicPartition;
 use crate::consumer::inbox::{Received, Round, Taken};
 use crate::consumer::plan::{Role, WorkerPlan};
 use crate::consumer::unpack::unpack;
-use crate::error::{AdminError, ConsumeError, ErrorCode, Refusal};
+use crate::error::{AdminError, ConsumeError, Refusal};
 use crate::limits::{LASTING_ERROR_PAUSE, TOPICS_CHECKED_EVERY};
 use crate::record::ConsumedRecord;
 use crate::session::Reply;
 
 /// Asks about the queues of a group, or changes them.
-pub(super) async fn ask(pool: &Arc<Pool>, request: &QueueRequest) -> Result<QueueReply, AdminError> {
-    let connection = pool.current().await?;
-    if !connection.has_queues() {
-        let message = "the broker is of an earlier release, which has no queues".into();
-        return Err(Refusal { code: ErrorCode::UnsupportedVersion, retryable: false, message }.into());
-    }
-    match connection.ask(Kind::Queue, 0, request).await? {
+pub(crate) async fn ask(pool: &Arc<Pool>, request: &QueueRequest) -> Result<QueueReply, AdminError> {
+    let send = |connection: &Connection| {
+        if !connection.has_queues() {
+            return Err(too_old("the broker is of an earlier release, which has no queues"));
+        }
+        connection.send(Kind::Queue, 0, request)
+    };
+    match control::ask(pool, &send).await? {
         Reply::Queue(reply) => Ok(reply),
         other => Err(unexpected_reply(&other).into()),
     }
@@ -50,7 +52,7 @@ pub(super) async fn add_schedule(pool: &Arc<Pool>, topic: &str) -> Result<(), Ad
 
 /// Creates the queue if it is new, and starts a worker. `commands` keeps the driver running until the broker
 /// has the worker's last outcomes.
-pub(super) async fn open(
+pub(crate) async fn open(
     pool: &Arc<Pool>,
     plan: WorkerPlan,
     mut commands: CommandSender,

@@ -290,6 +290,11 @@ impl AdminError {
     pub(crate) fn has_code(&self, code: ErrorCode) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.code == code)
     }
+
+    /// Adds the topic's name to an error about an unknown topic.
+    pub(crate) fn with_topic(self, topic: &str) -> AdminError {
+        if self.has_code(ErrorCode::UnknownTopic) { Self::UnknownTopic { topic: topic.into() } } else { self }
+    }
 }
 
 fn no_topic(topic: &str) -> String {

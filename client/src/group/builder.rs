@@ -13,6 +13,7 @@ use crate::consumer::reader::Reader;
 use crate::driver::command::{Command, CommandSender};
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::name::check_name;
+use crate::platform::boxed;
 use crate::position::Position;
 
 /// Settings for a new member; from [`Client::consumer_group`](crate::Client::consumer_group).
@@ -150,6 +151,11 @@ impl GroupBuilder {
     /// or of the instance is empty or too long. With [`Position::End`], also if a partition without an offset
     /// has no leader for ten seconds.
     pub async fn build(self) -> Result<GroupConsumer, AdminError> {
+        self.join().await
+    }
+
+    #[boxed(Send)]
+    async fn join(self) -> Result<GroupConsumer, AdminError> {
         let Self { commands, mut plan, pattern, reset } = self;
         plan.pattern = check_topics(&plan.topics, pattern)
             .map_err(|reason| Refusal::by_client(ErrorCode::InvalidTopicName, reason))?;

@@ -4,9 +4,12 @@ use std::sync::Arc;
 
 use super::membership::{Commit, Membership};
 use crate::consumer::event::TopicPartition;
-use crate::consumer::inbox::{Queues, Snapshot};
-use crate::driver::command::{Command, CommandSender};
+use crate::consumer::inbox::Queues;
+use crate::driver::command::{Command, CommandSender, ReplyTo};
+use crate::driver::commits;
 use crate::error::{AdminError, ErrorCode, Refusal};
+use crate::limits::COORDINATOR_WITHIN;
+use crate::platform::boxed;
 use crate::record::ConsumedRecord;
 
 /// Says what the application has processed; from
@@ -51,7 +54,7 @@ impl Committer {
     ///
     /// Cancel safe: the offsets may be stored or not, and the next commit has them too.
     pub async fn commit(&self) -> Result<bool, AdminError> {
-        self.store(self.member.inbox.with(|queues| queues.snapshot(|_| true))).await
+        self.store_processed().await
     }
 
     /// Stores these offsets, each that of the *next* record to read, and waits until they are on stable
@@ -65,7 +68,12 @@ impl Committer {
         &self,
         offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
     ) -> Result<bool, AdminError> {
-        let given: Vec<_> = offsets.into_iter().collect();
+        let given = offsets.into_iter().collect();
+        self.store_given(given).await
+    }
+
+    #[boxed(Send)]
+    async fn store_given(&self, given: Vec<(TopicPartition, i64)>) -> Result<bool, AdminError> {
         if let Some((TopicPartition { topic, partition }, offset)) =
             given.iter().find(|(_, offset)| *offset < 0)
         {
@@ -76,7 +84,9 @@ impl Committer {
         Ok(self.send(Commit { snapshot, transaction: None }).await? && has_all)
     }
 
-    async fn store(&self, snapshot: Snapshot) -> Result<bool, AdminError> {
+    #[boxed(Send)]
+    async fn store_processed(&self) -> Result<bool, AdminError> {
+        let snapshot = self.member.inbox.with(|queues| queues.snapshot(|_| true));
         let is_whole = self.send(Commit { snapshot, transaction: None }).await?;
         Ok(!self.member.inbox.with(Queues::take_loss) && is_whole)
     }
@@ -89,8 +99,14 @@ impl Committer {
         if commit.snapshot.offsets.is_empty() {
             return Ok(true);
         }
-        self.commands
-            .request(|reply| Command::Commit { member: Arc::clone(&self.member), commit, reply })
-            .await
+        let member = Arc::clone(&self.member);
+        let command = |reply: ReplyTo<bool, AdminError>| {
+            Command::request(|pool| async move {
+                let answer =
+                    commits::commit(&pool, &member, commit, COORDINATOR_WITHIN, || !reply.is_closed()).await;
+                reply.send(answer);
+            })
+        };
+        self.commands.request(command).await
     }
 }

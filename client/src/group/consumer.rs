@@ -15,10 +15,10 @@ use crate::consumer::event::{ConsumerEvent, TopicPartition};
 use crate::consumer::inbox::Interruption;
 use crate::consumer::partition_stream::PartitionStream;
 use crate::consumer::reader::Reader;
-use crate::driver::command::Command;
+use crate::driver::members;
 use crate::error::{AdminError, ConsumeError, GroupError, PartitionError, Refusal};
 use crate::limits::MEMBER_CLOSED_WITHIN;
-use crate::platform::now;
+use crate::platform::{boxed, now};
 use crate::position::Position;
 use crate::record::{ConsumedBatch, ConsumedRecord};
 
@@ -231,10 +231,13 @@ impl GroupConsumer {
         self.leave(deadline.min(Duration::from_secs(u32::MAX.into())), true).await
     }
 
+    #[boxed(Send)]
     async fn leave(self, deadline: Duration, awaits_marks: bool) -> Result<(), AdminError> {
         self.reader.with(|queues| queues.stop_all(now()));
         let Committer { commands, member } = self.committer();
-        commands.request(|reply| Command::LeaveGroup { member, deadline, awaits_marks, reply }).await
+        commands
+            .call(move |pool| async move { members::leave(&pool, &member, deadline, awaits_marks).await })
+            .await
     }
 }
 

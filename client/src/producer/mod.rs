@@ -28,8 +28,10 @@ use ringlog_protocol::partitioner::partition_for_key;
 
 use crate::block_on::Polled;
 use crate::driver::command::{Command, CommandSender, Endpoint};
+use crate::driver::named;
 use crate::error::{AdminError, CloseError, FlushError, OpenError, SendError, TrySendError};
 use crate::limits;
+use crate::platform::boxed;
 use crate::record::{ConsumedRecord, Record};
 use accumulator::{Accumulator, ProducerSettings};
 use budget::{Admission, Admitted};
@@ -188,6 +190,7 @@ impl ProducerBuilder {
         Ok(self)
     }
 
+    #[boxed(Send)]
     async fn open(self) -> Result<Producer, OpenError> {
         let Self { commands, topic, settings, name, .. } = self;
         let own = commands.clone();
@@ -310,15 +313,22 @@ impl Producer {
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
     pub async fn last_batch_written(&self, partition: u32) -> Result<Vec<ConsumedRecord>, AdminError> {
+        self.find_last_batch(partition).await
+    }
+
+    #[boxed(Send)]
+    async fn find_last_batch(&self, partition: u32) -> Result<Vec<ConsumedRecord>, AdminError> {
         let shared = &self.endpoint.shared;
         let Identity::Named(_, starts) = &shared.settings.identity else { return Ok(Vec::new()) };
         let Some(start) = starts.get(partition as usize).copied().filter(|start| start.stamp.sequence > 0)
         else {
             return Ok(Vec::new());
         };
-        let (topic, topic_id) = (Arc::clone(&shared.topic), shared.topic_id);
-        let find = |reply| Command::LastWritten { topic, topic_id, partition, start, reply };
-        self.endpoint.commands.request(find).await
+        let topic = Arc::clone(&shared.topic);
+        let topic_id = shared.topic_id;
+        let work =
+            move |pool| async move { named::last_written(&pool, &topic, topic_id, partition, start).await };
+        self.endpoint.commands.call(work).await
     }
 
     /// The ticket of a record, if the producer has a name. It is valid at once, before the acknowledgement.
@@ -393,6 +403,7 @@ impl Producer {
     }
 
     /// Closes the producer, and waits until all its records have a result.
+    #[boxed(Send)]
     pub(crate) async fn retire(&self, deadline: Duration) {
         let Endpoint { id, commands, shared } = &*self.endpoint;
         let _ = self.endpoint.ring_if(shared.close());

@@ -16,6 +16,7 @@ use super::kept::{Failed, KeptDelivery};
 use super::{Producer, ProducerBuilder};
 use crate::driver::command::CommandSender;
 use crate::error::{CloseError, FlushError, MultiSendError, OpenError, SendError};
+use crate::platform::boxed;
 use crate::record::Record;
 
 /// Settings for a producer for many topics; from [`Client::multi_producer`](crate::Client::multi_producer).
@@ -75,7 +76,8 @@ impl MultiProducerBuilder {
 
     /// Checks the settings and creates the producer. It asks no broker.
     pub fn build(self) -> Result<MultiProducer, OpenError> {
-        let (mut template, budget) = (self.0.finish()?, Arc::<SharedBudget>::default());
+        let mut template = self.0.finish()?;
+        let budget = Arc::<SharedBudget>::default();
         template.settings.budget = Some(Arc::clone(&budget));
         Ok(MultiProducer(Arc::new(Topics { template, budget, open: Mutex::default() })))
     }
@@ -104,7 +106,7 @@ impl MultiProducer {
     pub async fn send(&self, topic: &str, record: Record) -> Result<Delivery, MultiSendError> {
         let Producer { endpoint } = match self.known(topic) {
             Some(producer) => producer,
-            None => Box::pin(self.open(topic)).await?,
+            None => self.open(topic).await?,
         };
         let add = |used_bytes: &mut usize, record| endpoint.shared.admit_within(used_bytes, record);
         let (delivery, ring) = self.0.budget.admit(add, record).await?;
@@ -129,6 +131,11 @@ impl MultiProducer {
     /// # Cancel safety
     /// Cancel safe: the next flush or the close reports the failures.
     pub async fn flush_checked(&self) -> Result<(), FlushError> {
+        self.flush_all().await
+    }
+
+    #[boxed(Send)]
+    async fn flush_all(&self) -> Result<(), FlushError> {
         let producers = self.all();
         for flushed in producers.iter().map(Producer::begin_flush).collect::<Vec<_>>() {
             flushed.await;
@@ -142,6 +149,11 @@ impl MultiProducer {
     /// If it is dropped, the producer stays closed, and its records are still sent for a few seconds or until
     /// the deadline. The result is lost.
     pub async fn close(self, deadline: Duration) -> Result<(), CloseError> {
+        self.close_all(deadline).await
+    }
+
+    #[boxed(Send)]
+    async fn close_all(self, deadline: Duration) -> Result<(), CloseError> {
         self.0.budget.close();
         let producers = self.all();
         let closing = async { drop(join_all(producers.iter().map(|one| one.retire(deadline))).await) };
@@ -152,6 +164,7 @@ impl MultiProducer {
         self.lock().get(topic).filter(|producer| !producer.endpoint.shared.is_outdated()).cloned()
     }
 
+    #[boxed(Send)]
     async fn open(&self, topic: &str) -> Result<Producer, MultiSendError> {
         if self.0.budget.is_closed() {
             return Err(SendError::Closed.into());

@@ -3,9 +3,10 @@
 use ringlog_protocol::messages::{self, QueueAction, QueueReply, QueueRequest};
 
 use crate::admin::Admin;
-use crate::driver::command::Command;
+use crate::driver::queues;
 use crate::error::AdminError;
 use crate::name::check_name;
+use crate::platform::boxed;
 use crate::position::Position;
 
 /// The most partitions or records that one request names.
@@ -64,36 +65,7 @@ impl Admin {
         let QueueReply::Described(all) = self.ask_queue(checked(group)?, QueueAction::Describe).await? else {
             return Err(other_reply());
         };
-        let public = |one: messages::QueuePartition| {
-            let messages::QueuePartition {
-                topic,
-                partition,
-                start,
-                lag,
-                out,
-                delayed,
-                dead,
-                lost,
-                workers,
-                oldest_ms,
-                trouble,
-            } = one;
-            let trouble = Some(trouble).filter(|words| !words.is_empty());
-            QueuePartition {
-                topic,
-                partition,
-                start,
-                lag,
-                out,
-                delayed,
-                dead,
-                lost,
-                workers,
-                oldest_ms,
-                trouble,
-            }
-        };
-        Ok(all.into_iter().map(public).collect())
+        Ok(partitions_of(all))
     }
 
     /// All settings of a group's queues, and their values. Cancel safe.
@@ -146,7 +118,7 @@ impl Admin {
         topic: &str,
         records: &[(u32, i64)],
     ) -> Result<Vec<(u32, i64)>, AdminError> {
-        self.decide(group, records, |records| QueueAction::Redrive { topic: topic.to_owned(), records }).await
+        self.decide(group, topic, records, |topic, records| QueueAction::Redrive { topic, records }).await
     }
 
     /// Gives up dead records of a queue with `order=key-strict`, so that their keys go on. Returns the
@@ -160,19 +132,21 @@ impl Admin {
         topic: &str,
         records: &[(u32, i64)],
     ) -> Result<Vec<(u32, i64)>, AdminError> {
-        self.decide(group, records, |records| QueueAction::Discard { topic: topic.to_owned(), records }).await
+        self.decide(group, topic, records, |topic, records| QueueAction::Discard { topic, records }).await
     }
 
+    #[boxed(Send)]
     async fn decide(
         &self,
         group: &str,
+        topic: &str,
         records: &[(u32, i64)],
-        action: impl Fn(Vec<(u32, i64)>) -> QueueAction,
+        action: fn(String, Vec<(u32, i64)>) -> QueueAction,
     ) -> Result<Vec<(u32, i64)>, AdminError> {
         let mut all = Vec::new();
         for records in records.chunks(NAMED_TOGETHER) {
-            let QueueReply::LeftOut(some) = self.ask_queue(checked(group)?, action(records.to_vec())).await?
-            else {
+            let action = action(topic.to_owned(), records.to_vec());
+            let QueueReply::LeftOut(some) = self.ask_queue(checked(group)?, action).await? else {
                 return Err(other_reply());
             };
             all.extend(some);
@@ -188,9 +162,28 @@ impl Admin {
         self.ask_queue(checked(group)?, QueueAction::Delete).await.map(drop)
     }
 
+    #[boxed(Send)]
     async fn ask_queue(&self, group: String, action: QueueAction) -> Result<QueueReply, AdminError> {
-        self.commands.request(|reply| Command::Queue { ask: QueueRequest { group, action }, reply }).await
+        let request = QueueRequest { group, action };
+        self.commands.call(|pool| async move { queues::ask(&pool, &request).await }).await
     }
+}
+
+fn partitions_of(all: Vec<messages::QueuePartition>) -> Vec<QueuePartition> {
+    let public = |one: messages::QueuePartition| QueuePartition {
+        topic: one.topic,
+        partition: one.partition,
+        start: one.start,
+        lag: one.lag,
+        out: one.out,
+        delayed: one.delayed,
+        dead: one.dead,
+        lost: one.lost,
+        workers: one.workers,
+        oldest_ms: one.oldest_ms,
+        trouble: Some(one.trouble).filter(|message| !message.is_empty()),
+    };
+    all.into_iter().map(public).collect()
 }
 
 fn checked(group: &str) -> Result<String, AdminError> {

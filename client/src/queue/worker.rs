@@ -9,11 +9,13 @@ use ringlog_protocol::limits::{LOCK_MS, MAX_JOBS};
 use super::error::{QueueError, SettleError};
 use super::job::{Job, Shared};
 use crate::consumer::plan::WorkerPlan;
-use crate::driver::command::{Command, CommandSender};
+use crate::driver::command::CommandSender;
 use crate::driver::lock::Lock;
+use crate::driver::queues;
 use crate::driver::worker::WorkerEnd;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::name::check_name;
+use crate::platform::boxed;
 use crate::position::Position;
 
 /// Settings for a worker of a queue; from [`Client::queue`](crate::Client::queue).
@@ -27,12 +29,15 @@ pub struct QueueBuilder {
 
 impl QueueBuilder {
     pub(crate) fn new(commands: CommandSender, topic: &str, group: &str) -> Self {
-        let (topic, group, from) = (topic.into(), group.to_owned(), Position::Begin.into());
-        Self {
-            commands,
-            plan: WorkerPlan { topic, group, from, prefetch: 1, lock_ms: 0, steering: None },
-            lock: None,
-        }
+        let plan = WorkerPlan {
+            topic: topic.into(),
+            group: group.to_owned(),
+            from: Position::Begin.into(),
+            prefetch: 1,
+            lock_ms: 0,
+            steering: None,
+        };
+        Self { commands, plan, lock: None }
     }
 
     /// The most jobs that the worker has at a time, with those that wait for [`Queue::next`]; from 1 to
@@ -62,6 +67,12 @@ impl QueueBuilder {
     /// # Cancel safety
     /// If it is dropped, the queue may be created or not.
     pub async fn build(self) -> Result<Queue, AdminError> {
+        let (commands, plan) = self.finish()?;
+        Queue::open(commands, plan).await
+    }
+
+    /// Checks the settings, and completes the plan.
+    fn finish(self) -> Result<(CommandSender, WorkerPlan), AdminError> {
         let Self { commands, mut plan, lock } = self;
         let invalid = |why: String| Refusal::by_client(ErrorCode::InvalidConfig, why);
         check_name("the name of a queue", &plan.group)?;
@@ -78,7 +89,7 @@ impl QueueBuilder {
                 invalid(format!("a lock lasts from 1 second to 12 hours, and not {lock:?}"))
             })?;
         }
-        Queue::open(commands, plan).await
+        Ok((commands, plan))
     }
 }
 
@@ -92,9 +103,10 @@ pub struct Queue {
 }
 
 impl Queue {
+    #[boxed(Send)]
     pub(super) async fn open(commands: CommandSender, plan: WorkerPlan) -> Result<Queue, AdminError> {
-        let end =
-            commands.request(|reply| Command::OpenQueue { plan, commands: commands.clone(), reply }).await?;
+        let own = commands.clone();
+        let end = commands.call(|pool| async move { queues::open(&pool, plan, own).await }).await?;
         Ok(Queue {
             shared: Arc::new(Shared { worker: Arc::clone(&end.0), commands, later: Lock::default() }),
             end,
@@ -138,6 +150,11 @@ impl Queue {
     /// # Cancel safety
     /// Cancel safe: the worker still leaves, as if it was dropped.
     pub async fn close(self) -> Result<(), SettleError> {
+        self.leave().await
+    }
+
+    #[boxed(Send)]
+    async fn leave(self) -> Result<(), SettleError> {
         self.stop();
         let later = std::mem::take(&mut *self.shared.later.lock());
         let mut result = later.first_error.map_or(Ok(()), Err);
