@@ -13,8 +13,8 @@ use ringlog_client::{
 use ringlog_protocol::Kind;
 use ringlog_protocol::batch::{BatchBuilder, Header};
 
+use super::world;
 use crate::support::{FakeBroker, Verdict};
-use crate::world;
 
 fn connect(broker: &FakeBroker) -> Client {
     world::connect(Client::builder().request_timeout(Duration::from_millis(400)), &broker.addresses())

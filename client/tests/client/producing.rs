@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use super::world;
 use crate::support::{FakeBroker, SHARDS, Seen, Verdict};
-use crate::world;
 use bytes::Bytes;
 use ringlog_client::{
     Ack, Acked, Client, Compression, ConnectError, Delivery, DeliveryError, ErrorCode, OpenError, Producer,

@@ -1,12 +1,9 @@
 //! The client on tokio, against a test broker over real sockets.
-#![forbid(unsafe_code)]
 
-#[path = "client/consuming.rs"]
+#[path = "consuming.rs"]
 mod consuming;
-#[path = "client/producing.rs"]
+#[path = "producing.rs"]
 mod producing;
-#[path = "client/support.rs"]
-mod support;
 
 use std::future::pending;
 use std::sync::LazyLock;
@@ -17,7 +14,7 @@ use ringlog_protocol::Kind;
 use tokio::runtime::{Builder, Handle, LocalRuntime, Runtime};
 use tokio::task::LocalSet;
 
-use support::{FakeBroker, Verdict};
+use crate::support::{FakeBroker, Verdict};
 
 /// Runs the clients of the common tests on one runtime. The tests themselves call from other threads.
 mod world {
@@ -57,9 +54,13 @@ async fn producer(broker: &FakeBroker) -> Producer {
     connect(broker).await.producer("orders").build().await.expect("the topic is there")
 }
 
-/// Sends and reads records while the process has no second thread.
+/// Sends and reads records, and checks that the driver has no thread of its own.
 async fn session(addresses: [String; 1]) {
-    let client = Client::builder().driver(Driver::Tokio).connect(addresses).await.expect("the broker");
+    let (name_sender, thread_names) = flume::bounded(1);
+    let builder = Client::builder().driver(Driver::Tokio).on_statistics(Duration::ZERO, move |_| {
+        let _ = name_sender.try_send(std::thread::current().name().unwrap_or_default().to_owned());
+    });
+    let client = builder.connect(addresses).await.expect("the broker");
     let producer = client.producer("orders").build().await.expect("the topic");
     let mut consumer = client.consumer("orders").from(Position::Begin).build().await.expect("the topic");
     for n in 0..100 {
@@ -70,12 +71,8 @@ async fn session(addresses: [String; 1]) {
         assert_eq!((read.offset, read.value.as_deref()), (n, Some(n.to_string().as_bytes())));
     }
     assert_eq!(producer.close(Duration::from_secs(5)).await, Ok(()));
-    assert!(!thread_names().iter().any(|name| name.starts_with("ringlog-client")));
-}
-
-fn thread_names() -> Vec<String> {
-    let tasks = std::fs::read_dir("/proc/self/task").expect("Linux has it").flatten();
-    tasks.filter_map(|task| std::fs::read_to_string(task.path().join("comm")).ok()).collect()
+    let of_driver = thread_names.recv_async().await.expect("the driver calls the callback");
+    assert!(!of_driver.starts_with("ringlog-client"), "{of_driver}");
 }
 
 #[test]

@@ -1,12 +1,9 @@
 //! The client on glommio, against a test broker over real sockets.
-#![forbid(unsafe_code)]
 
-#[path = "client/consuming.rs"]
+#[path = "consuming.rs"]
 mod consuming;
-#[path = "client/producing.rs"]
+#[path = "producing.rs"]
 mod producing;
-#[path = "client/support.rs"]
-mod support;
 
 use std::time::Duration;
 
@@ -14,7 +11,7 @@ use glommio_ng::LocalExecutor;
 use ringlog_client::{Acked, Client, ConnectError, Driver, Position, Record, SendError, block_on};
 use ringlog_protocol::Kind;
 
-use support::{FakeBroker, Verdict};
+use crate::support::{FakeBroker, Verdict};
 
 /// Runs the clients of the common tests on one executor. The tests themselves call from other threads.
 mod world {

@@ -1,15 +1,9 @@
 //! The client on its own thread, against a test broker over real sockets.
-#![forbid(unsafe_code)]
 
-#[cfg(all(target_os = "linux", not(ringlog_portable)))]
-#[path = "client/callers.rs"]
-mod callers;
-#[path = "client/consuming.rs"]
+#[path = "consuming.rs"]
 mod consuming;
-#[path = "client/producing.rs"]
+#[path = "producing.rs"]
 mod producing;
-#[path = "client/support.rs"]
-mod support;
 
 /// Runs the clients of the common tests on their own threads.
 mod world {
