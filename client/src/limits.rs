@@ -123,7 +123,7 @@ pub(crate) const NEXT_BROKER_AFTER: Duration = Duration::from_millis(500);
 pub(crate) const DISTRUSTED_FOR: Duration = Duration::from_secs(3);
 /// How often the client asks for the addresses of all nodes, in a cluster.
 pub(crate) const NODES_ASKED_EVERY: Duration = Duration::from_secs(60);
-/// How long a request about a partition waits for its next leader, in a cluster.
+/// How long a request waits for the next leader of its partition, or of the metadata quorum.
 pub(crate) const NEXT_LEADER_WITHIN: Duration = Duration::from_secs(10);
 /// How long a commit, a transaction or a named producer waits for its broker (Kafka's `max.block.ms`).
 pub(crate) const COORDINATOR_WITHIN: Duration = Duration::from_secs(60);

@@ -105,13 +105,24 @@ pub(super) async fn change_cluster(
     commands.call(work).await
 }
 
-/// Decides about the feature level of the cluster, and describes the releases of its nodes.
+/// Decides about the feature level of the cluster, and describes the releases of its nodes. Only the
+/// leader of the metadata quorum answers, so this waits for an election.
 #[boxed(Send)]
 pub(super) async fn upgrade(
     commands: &CommandSender,
     action: UpgradeAction,
 ) -> Result<UpgradeInfo, AdminError> {
-    commands.call(move |pool| async move { upgrade_now(&pool, action).await }).await
+    let work = move |pool: Arc<Pool>| async move {
+        let mut next_leader = NextLeader::within(NEXT_LEADER_WITHIN);
+        loop {
+            match upgrade_now(&pool, action).await {
+                Err(error) if error.is_retryable() && pool.is_cluster() && next_leader.pause(&pool).await => {
+                }
+                answer => return answer,
+            }
+        }
+    };
+    commands.call(work).await
 }
 
 async fn upgrade_now(pool: &Arc<Pool>, action: UpgradeAction) -> Result<UpgradeInfo, AdminError> {

@@ -1,4 +1,4 @@
-//! Repeats a question while a partition has no leader.
+//! Repeats a request while a partition has no leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,14 +15,19 @@ pub(crate) struct NextLeader {
 }
 
 impl NextLeader {
-    /// It begins now.
+    /// The time begins now.
     pub fn within(patience: Duration) -> NextLeader {
         NextLeader { until: now() + patience, backoff: Backoff::default() }
     }
 
-    /// Waits before the next try. False if the time is over.
+    /// As [`NextLeader::pause`], and the next try looks up the leaders of `topic` again.
     pub async fn wait(&mut self, pool: &Arc<Pool>, topic: &str) -> bool {
         pool.forget_name(topic);
+        self.pause(pool).await
+    }
+
+    /// Waits before the next try. False if the time is over.
+    pub async fn pause(&mut self, pool: &Pool) -> bool {
         if now() >= self.until {
             return false;
         }

@@ -26,7 +26,7 @@ use crate::consumer::inbox::{Received, Round, Taken};
 use crate::consumer::plan::{Role, WorkerPlan};
 use crate::consumer::unpack::unpack;
 use crate::error::{AdminError, ConsumeError, Refusal};
-use crate::limits::{LASTING_ERROR_PAUSE, TOPICS_CHECKED_EVERY};
+use crate::limits::{LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN, TOPICS_CHECKED_EVERY};
 use crate::record::ConsumedRecord;
 use crate::session::Reply;
 
@@ -38,7 +38,10 @@ pub(crate) async fn ask(pool: &Arc<Pool>, request: &QueueRequest) -> Result<Queu
         }
         connection.send(Kind::Queue, 0, request)
     };
-    match control::ask(pool, &send).await? {
+    // A redrive that one partition has refused may be done in others, and their jobs would run once more.
+    let is_redrive = matches!(request.action, QueueAction::Redrive { .. });
+    let patience = if is_redrive { Duration::ZERO } else { NEXT_LEADER_WITHIN };
+    match control::ask_within(pool, &send, patience).await? {
         Reply::Queue(reply) => Ok(reply),
         other => Err(unexpected_reply(&other).into()),
     }

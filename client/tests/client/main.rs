@@ -9,4 +9,5 @@ mod on_glommio;
 mod on_thread;
 #[cfg(feature = "tokio")]
 mod on_tokio;
+mod settling;
 mod support;

@@ -39,6 +39,8 @@ pub enum Verdict {
     /// Executes it, but keeps the reply until the next reply is sent.
     ServeAndWait,
     Refuse(ringlog_client::ErrorCode),
+    /// Answers a `Hello` with this version of the protocol.
+    Welcome(u16),
     /// Closes the connection without executing it.
     Cut,
     /// Executes it, and closes the connection before the reply.
@@ -427,6 +429,10 @@ impl Connection {
                 self.send(encode_error(frame.header.request, 0, code, "as the script wants").freeze());
                 true
             }
+            Verdict::Welcome(version) => {
+                self.welcome(world, frame, version);
+                true
+            }
             Verdict::Cut => false,
             Verdict::ServeAndCut => {
                 self.serve(world, frame);
@@ -475,18 +481,12 @@ impl Connection {
         let FrameHeader { kind, request, handle, flags, .. } = frame.header;
         let partition = handle.wrapping_sub(1);
         match kind {
-            Kind::Hello => {
-                let shard = frame.message::<Hello>().expect("a hello").shard.unwrap_or(0);
-                let welcome = Welcome {
-                    version: 2,
-                    broker: "fake".into(),
-                    node: world.node,
-                    shard,
-                    shards: SHARDS,
-                    max_frame_bytes: 1 << 24,
-                    max_batch_bytes: 1 << 20,
-                };
-                self.send(try_encode(Kind::Welcome, request, 0, 0, &welcome).expect("fits").freeze());
+            Kind::Hello => self.welcome(world, frame, 2),
+            Kind::DeleteTopic => self.send(encode(Kind::DeleteTopicReply, request, 0, 0, &()).freeze()),
+            Kind::Queue => {
+                self.send(
+                    try_encode(Kind::QueueReply, request, 0, 0, &QueueReply::Done).expect("fits").freeze(),
+                );
             }
             Kind::Metadata => {
                 let asked = frame.message::<MetadataRequest>().expect("a request").topics;
@@ -565,6 +565,20 @@ impl Connection {
             Kind::Ping => self.send(encode(Kind::PingReply, request, 0, 0, &()).freeze()),
             other => panic!("the fake broker does not serve {other:?}"),
         }
+    }
+
+    fn welcome(&self, world: &World, frame: &Frame<'_>, version: u16) {
+        let shard = frame.message::<Hello>().expect("a hello").shard.unwrap_or(0);
+        let welcome = Welcome {
+            version,
+            broker: "fake".into(),
+            node: world.node,
+            shard,
+            shards: SHARDS,
+            max_frame_bytes: 1 << 24,
+            max_batch_bytes: 1 << 20,
+        };
+        self.send(try_encode(Kind::Welcome, frame.header.request, 0, 0, &welcome).expect("fits").freeze());
     }
 
     fn send_delivery(&self, id: u32, high_watermark: i64, batch: Bytes) {
