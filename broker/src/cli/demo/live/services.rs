@@ -1,19 +1,21 @@
 //! The programs of the live demo's shop: a producer, consumer groups, and the workers of a queue.
 //!
-//! Each is a thread that runs until the process ends. It goes on after errors, because the user may kill a
-//! broker on purpose.
+//! Each program is a thread that runs until the process ends. It goes on after errors, because the user may
+//! kill a broker on purpose.
 
 use std::error::Error;
 use std::thread::{self, sleep};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ringlog_broker_base::metadata::group_config::DEAD_LETTER_TOPIC;
-use ringlog_client::{Client, GroupConsumer, MultiProducer, OffsetReset, Position, Queue, block_on};
+use ringlog_client::{
+    AdminError, Client, ErrorCode, GroupConsumer, MultiProducer, OffsetReset, Position, Queue, block_on,
+};
 use ringlog_reactor::{Random, wall_clock_ms};
 
 use super::shop::{CLICKS, MAILS, ORDERS, PAYMENTS, STREAMS, Stream};
 
-/// They bound the use of the disk.
+/// The settings of all topics, which bound the use of the disk.
 const SETTINGS: [(&str, &str); 3] =
     [("retention.ms", "21600000"), ("retention.bytes", "4194304"), ("segment.bytes", "1048576")];
 const QUEUE: &str = "mailer";
@@ -21,6 +23,9 @@ const DEAD_LETTERS: &str = "mails.dead";
 const WORKERS: u32 = 3;
 const SENT_EVERY: Duration = Duration::from_millis(200);
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// How long each step of the set-up is repeated, and the pause between its tries.
+const STEP_WITHIN: Duration = Duration::from_secs(120);
+const STEP_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// Name, topic, members, and the share of the topic's records that the group manages if it is too slow.
 /// A slow member stays with one partition for a long time, so the slow group has a member for each.
@@ -33,14 +38,21 @@ const GROUPS: [(&str, Stream, u32, Option<f64>); 4] = [
 
 /// Creates the topics with their past records, and starts the threads.
 pub async fn start(addresses: &[String]) -> Result<(), Box<dyn Error>> {
-    let connect = |name: &str| Client::builder().client_id(name).connect(addresses.to_vec());
+    let connect = |name: &str| {
+        Client::builder().client_id(name).wait_for_broker(STEP_WITHIN).connect(addresses.to_vec())
+    };
     let client = connect("shop").await?;
     let admin = client.admin();
     let topics = STREAMS.iter().map(|stream| (stream.topic, stream.partitions, stream.settings));
     for (topic, partitions, own) in topics.chain([(DEAD_LETTERS, 1, &[][..])]) {
         let usual = SETTINGS.iter().filter(|(key, _)| own.iter().all(|(other, _)| other != key));
         let request = admin.create_topic(topic).partitions(partitions);
-        usual.chain(own).fold(request, |request, (key, value)| request.config(*key, *value)).send().await?;
+        let request = usual.chain(own).fold(request, |request, (key, value)| request.config(*key, *value));
+        match patiently(|| request.clone().send()).await {
+            // An earlier try has created the topic.
+            Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::TopicExists => {}
+            created => drop(created?),
+        }
     }
     let mut shop =
         Shop { producer: client.multi_producer().build()?, random: Random::from_entropy(), sent: [0; _] };
@@ -53,19 +65,50 @@ pub async fn start(addresses: &[String]) -> Result<(), Box<dyn Error>> {
         for _ in 0..members {
             let member = client.consumer_group(group).topics([stream.topic]).from(Position::Begin);
             let member = member.offset_reset(OffsetReset::Earliest).commit_interval(AGAIN_AFTER);
-            let mut member = member.prefetch_bytes(1 << 20).build().await?;
+            let member = member.prefetch_bytes(1 << 20);
+            let mut member = patiently(|| member.clone().build()).await?;
             spawn(group, move || consume(&mut member, pause))?;
         }
     }
 
-    admin.alter_queue(QUEUE, [(DEAD_LETTER_TOPIC.to_owned(), Some(DEAD_LETTERS.to_owned()))]).await?;
+    let settings = [(DEAD_LETTER_TOPIC.to_owned(), Some(DEAD_LETTERS.to_owned()))];
+    patiently(|| admin.alter_queue(QUEUE, settings.clone())).await?;
     let client = connect(QUEUE).await?;
     for _ in 0..WORKERS {
-        let mut queue = client.queue(MAILS.topic, QUEUE).from(Position::Begin).prefetch(2).build().await?;
+        let worker = client.queue(MAILS.topic, QUEUE).from(Position::Begin).prefetch(2);
+        let mut queue = patiently(|| worker.clone().build()).await?;
         let random = Random::from_entropy();
         spawn(QUEUE, move || work(&mut queue, &random))?;
     }
     Ok(())
+}
+
+/// Repeats a step of the set-up while its error is temporary. On a slow machine, three new brokers may need
+/// longer to settle than the library waits for a leader.
+async fn patiently<T, F: Future<Output = Result<T, AdminError>>>(
+    step: impl Fn() -> F,
+) -> Result<T, AdminError> {
+    let begin = Instant::now();
+    loop {
+        match step().await {
+            // This thread has no other work, and sees a signal during the next try.
+            Err(error) if is_temporary(&error) && begin.elapsed() < STEP_WITHIN => sleep(STEP_AGAIN_AFTER),
+            result => return result,
+        }
+    }
+}
+
+/// Each step of the set-up may run twice, so an unknown outcome counts too.
+fn is_temporary(error: &AdminError) -> bool {
+    match error {
+        AdminError::OutcomeUnknown => true,
+        AdminError::Refused(refusal)
+            if matches!(refusal.code, ErrorCode::Undecided | ErrorCode::LeadershipLost) =>
+        {
+            true
+        }
+        _ => error.is_retryable(),
+    }
 }
 
 /// Starts a thread that repeats `step`.
@@ -133,4 +176,36 @@ fn work(queue: &mut Queue, random: &Random) {
         4..16 => block_on(job.retry_after(Duration::from_secs(10 + random.below(50)))),
         _ => block_on(job.ack()),
     };
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::future::ready;
+
+    use ringlog_client::Refusal;
+
+    use super::*;
+
+    fn refused(code: ErrorCode) -> AdminError {
+        Refusal { code, retryable: code.is_retryable(), message: "refused".into() }.into()
+    }
+
+    /// The result of a step that first fails with each of these errors.
+    fn after(errors: Vec<AdminError>) -> Result<(), AdminError> {
+        let errors = RefCell::new(errors.into_iter());
+        block_on(patiently(|| ready(errors.borrow_mut().next().map_or(Ok(()), Err))))
+    }
+
+    #[test]
+    fn the_set_up_outlasts_a_cluster_that_settles() {
+        let errors =
+            vec![refused(ErrorCode::NotLeader), refused(ErrorCode::Undecided), AdminError::OutcomeUnknown];
+        assert_eq!(after(errors), Ok(()));
+    }
+
+    #[test]
+    fn the_set_up_ends_at_a_lasting_error() {
+        assert_eq!(after(vec![refused(ErrorCode::InvalidConfig)]), Err(refused(ErrorCode::InvalidConfig)));
+    }
 }
