@@ -334,8 +334,8 @@ impl ClientBuilder {
 
     /// Starts the driver and connects to the first address that answers. One string may have several,
     /// separated by commas. Each address is tried once, unless there is
-    /// [`wait_for_broker`](ClientBuilder::wait_for_broker). While a broker waits for its cluster, all are
-    /// tried again, until the connect time-out.
+    /// [`wait_for_broker`](ClientBuilder::wait_for_broker). While a broker recovers or waits for its cluster,
+    /// all are tried again, until the connect time-out.
     ///
     /// The system's resolver looks up host names, on a thread of its own.
     ///

@@ -35,6 +35,9 @@ use ringlog_reactor::{mailbox, probe, signal};
 
 pub use errors::{NodeError, StartError, StopError};
 pub(crate) use folder::{LOCK_NAME, find_folders};
+// For the command line.
+#[doc(hidden)]
+pub use refusing::{RECOVERS_ALONE, RECOVERS_IN_CLUSTER};
 pub use summary::StartSummary;
 // For the tests of whole nodes.
 #[doc(hidden)]

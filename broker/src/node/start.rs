@@ -111,7 +111,7 @@ async fn run_in_folder(
     let addresses = Addresses::new(&security.config, numbers);
     let _reloading = [spawn(security.clone().reload(files)), spawn(security.clone().follow_issuer())];
     let (security, has_cluster) = (&Security::new(security), config.cluster.is_some());
-    let ports = Ports { all: &open, has_cluster, security };
+    let ports = Ports { all: &open, opened_at: started_at, has_cluster, security };
     let mut stop = pin!(stop);
     let finding = ports.refuse_during(find_cluster(&config, addresses.clone(), security));
     let mut member = match config.cluster {
@@ -121,7 +121,7 @@ async fn run_in_folder(
     }?;
 
     let recovering = recover(&config, cpus, addresses, security, stage, member.as_mut());
-    let Up { cores, threads, share, metadata, recovery } = ports.refuse_during(recovering).await?;
+    let Up { cores, threads, share, metadata, recovery } = ports.refuse_during_recovery(recovering).await?;
     let damaged: Vec<_> = recovery.iter().flat_map(|shard| shard.quarantined.clone()).collect();
     let topics = metadata.visible_topics().count();
     let partitions = metadata.visible_topics().map(|topic| topic.partitions as usize).sum();

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use ringlog_client::ConnectError;
+
 use super::*;
 
 /// Produces to two partitions without end. `acked` counts the acknowledged records of each.
@@ -14,6 +16,29 @@ async fn publish_for_ever(shards: usize, acked: [Rc<Cell<i64>>; 2]) {
             acked.set(acked.get() + 2);
         }
     }
+}
+
+#[test]
+fn a_broker_reports_a_long_recovery_and_serves_its_clients_afterwards() {
+    const ADDRESS: &str = "127.0.0.1:21003";
+    let simulation = Simulation::new(1);
+    slow_down(&simulation.disk(), Duration::from_secs(10));
+    simulation.run(async {
+        let node = spawn(SimNode::start_as(BrokerConfig { listen: ADDRESS.parse().unwrap(), ..config() }, 1));
+        let refusal = loop {
+            match Client::connect([ADDRESS]).await {
+                Err(ConnectError::NoBroker { .. }) => sleep(Duration::from_secs(1)).await,
+                Err(ConnectError::Refused { refusal, .. }) => break refusal,
+                other => panic!("{other:?}"),
+            }
+        };
+        assert!(refusal.retryable && refusal.message.contains("recovers"), "{refusal}");
+
+        simulation.disk().set_faults(DiskFaults::default());
+        // One attempt lasts for the whole connect time-out.
+        Client::builder().connect_timeout(Duration::from_secs(600)).connect([ADDRESS]).await.unwrap();
+        node.await.stop().await;
+    });
 }
 
 #[test]

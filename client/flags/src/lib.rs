@@ -15,6 +15,8 @@ pub use credentials::{password_in, warn_of_spaces};
 
 /// Where a broker listens by default.
 pub const DEFAULT_BROKER: &str = "127.0.0.1:7171";
+/// How long to wait for a broker without `--connect-timeout`.
+pub const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The addresses of a broker, and how to connect to it.
 #[derive(Args, Clone, Debug)]
@@ -30,17 +32,16 @@ pub struct BrokerFlags {
     )]
     broker: Vec<Addresses>,
     /// How long to wait for a broker that has just been started, and three times as long for one that waits
-    /// for its cluster; 0: one attempt
+    /// for its cluster; 0: one attempt [default: 10s, and no limit while a broker recovers its data]
     #[arg(
         long,
         env = "RINGLOG_CONNECT_TIMEOUT",
         value_name = "DUR",
-        default_value = "10s",
         value_parser = parse_duration,
         global = true,
         hide_env_values = true
     )]
-    pub connect_timeout: Duration,
+    pub connect_timeout: Option<Duration>,
 
     #[command(flatten)]
     credentials: Credentials,

@@ -258,7 +258,7 @@ impl Pool {
         unique(known.chain(&self.config.addresses))
     }
 
-    /// Tries every known address, beginning with the one that answered last. While a whole cluster starts, it
+    /// Tries every known address, beginning with the one that answered last. While all brokers start, it
     /// tries them again.
     async fn connect_to_any(&self) -> Result<Arc<Connection>, ConnectError> {
         let until = now() + self.config.connect_timeout;
@@ -446,7 +446,7 @@ fn unique<'a>(addresses: impl Iterator<Item = &'a Arc<str>>) -> Vec<Arc<str>> {
     known
 }
 
-/// Whether a broker waits for its cluster.
+/// Whether a broker recovers, or waits for its cluster.
 fn is_starting(error: &ConnectError) -> bool {
     matches!(error, ConnectError::Refused { refusal, .. } if refusal.code == ErrorCode::NoQuorum)
 }

@@ -296,7 +296,7 @@ fn wait_for_broker(broker: &BrokerFlags, interrupted: &AtomicBool) {
         TcpStream::connect(server).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
     };
     while broker.addresses().all(is_refused)
-        && begin.elapsed() < broker.connect_timeout
+        && begin.elapsed() < broker.connect_timeout.unwrap_or(ringlog_flags::DEFAULT_CONNECT_TIMEOUT)
         && !interrupted.load(Ordering::Relaxed)
     {
         thread::sleep(Duration::from_millis(100));
