@@ -20,7 +20,7 @@ thread_local! {
 
 /// This thread uses a client with this event loop.
 pub(crate) fn remember(event_loop: &Arc<EventLoop>) {
-    // It fails only while the thread ends.
+    // `try_with` fails only while the thread ends.
     let _ = LAST_USED.try_with(|last| {
         if !std::ptr::eq(last.borrow().as_ptr(), &**event_loop) {
             last.replace(Arc::downgrade(event_loop));

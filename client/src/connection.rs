@@ -17,7 +17,7 @@ pub enum ConnectionEvent {
     Lost {
         /// The broker's address, as it was given.
         address: Arc<str>,
-        /// Why it ended.
+        /// Why the connection ended.
         reason: Arc<str>,
     },
     /// The client is connected again.

@@ -3,7 +3,7 @@
 use crate::error::{ErrorCode, Refusal};
 use crate::limits::MAX_NAME_BYTES;
 
-/// Refuses a name that no broker can store. `what` says in words what it names.
+/// Refuses a name that no broker can store. `what` describes the name, for the message.
 pub(crate) fn check_name(what: &str, name: &str) -> Result<(), Refusal> {
     let reason = match name.len() {
         0 => format!("{what} must not be empty"),

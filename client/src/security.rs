@@ -16,7 +16,7 @@ pub struct Tls {
     pub(crate) connector: Connector,
 }
 
-// It never changes, so a builder with it may cross `catch_unwind`.
+// A `Tls` never changes, so a builder with one may cross `catch_unwind`.
 impl std::panic::UnwindSafe for Tls {}
 impl std::panic::RefUnwindSafe for Tls {}
 

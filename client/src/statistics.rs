@@ -47,7 +47,7 @@ impl Histogram {
         self.0.count()
     }
 
-    /// Their sum.
+    /// The sum of the latencies.
     pub fn sum(&self) -> Duration {
         self.0.sum()
     }

@@ -122,7 +122,7 @@ pub struct Transaction {
     producers: BTreeMap<Arc<str>, Producer>,
     /// The consumers whose offsets it has.
     consumers: Vec<Rewind>,
-    /// It has records or offsets. Without them, the broker does not know of it.
+    /// Whether the transaction has records or offsets. Without them, the broker does not know of it.
     is_open: bool,
     batching: Batching,
     ending: Option<Ending>,

@@ -26,7 +26,7 @@ struct Held {
 /// Wakes a task of the application, now or when this thread releases its wake-ups.
 pub(crate) fn wake(waker: Waker) {
     let mut waker = Some(waker);
-    // It fails only while the thread ends.
+    // `try_with` fails only while the thread ends.
     let _ = HELD.try_with(|held| {
         let mut held = held.borrow_mut();
         if held.is_on {

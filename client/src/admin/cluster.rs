@@ -35,7 +35,7 @@ pub(crate) use conversions;
 pub struct ClusterInfo {
     /// The node that leads the metadata quorum; 0 if there is none.
     pub controller: u32,
-    /// The nodes that vote for it.
+    /// The nodes that vote in the metadata quorum.
     pub voters: Vec<u32>,
     /// All nodes.
     pub nodes: Vec<ClusterNode>,
@@ -68,26 +68,27 @@ impl From<ClusterInfo> for messages::DescribeClusterReply {
 /// A node of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterNode {
-    /// Its number.
+    /// The node's number.
     pub node: u32,
-    /// Whether it runs and can lead.
+    /// Whether the node runs and can lead.
     pub is_running: bool,
-    /// Whether it is drained: it leads only partitions that no other node can lead, and gets no new replicas.
+    /// Whether the node is drained: it leads only partitions that no other node can lead, and gets no new
+    /// replicas.
     pub is_draining: bool,
-    /// Whether it has had no space for new records for a while. Then it leads only partitions that no other
-    /// node can lead.
+    /// Whether the node has had no space for new records for a while. Then it leads only partitions that no
+    /// other node can lead.
     pub is_disk_full: bool,
     /// The address for clients.
     pub address: String,
-    /// How many shards it has.
+    /// How many shards the node has.
     pub shards: u32,
-    /// The number of its last start.
+    /// The number of the node's last start.
     pub generation: u64,
-    /// How many partitions it leads.
+    /// How many partitions the node leads.
     pub leads: u32,
-    /// How many replicas it has.
+    /// How many replicas the node has.
     pub replicas: u32,
-    /// How many of them are not in sync.
+    /// How many of the node's replicas are not in sync.
     pub out_of_sync: u32,
 }
 
@@ -96,19 +97,19 @@ conversions! { ClusterNode { node is_running is_draining is_disk_full address sh
 /// The replicas of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionReplicas {
-    /// Its number in the topic.
+    /// The partition's number in the topic.
     pub partition: u32,
-    /// The node that leads it; 0 if there is none.
+    /// The node that leads the partition; 0 if there is none.
     pub leader: u32,
-    /// The epoch of its leader.
+    /// The epoch of the partition's leader.
     pub leader_epoch: i32,
     /// The nodes that have a replica. The first one is the preferred leader.
     pub replicas: Vec<u32>,
-    /// Those that have all committed records.
+    /// The in-sync replicas (ISR), which have all committed records.
     pub in_sync: Vec<u32>,
     /// The replicas that have all committed records too, but left the in-sync set when it became too small.
     pub eligible: Vec<u32>,
-    /// Those that are removed when the others are in sync.
+    /// The replicas that are removed when the others are in sync.
     pub removing: Vec<u32>,
 }
 
@@ -138,13 +139,13 @@ conversions! { ReplicaState { partition last_epoch start_offset high_watermark e
 /// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMember {
-    /// Its id.
+    /// The member's id.
     pub id: String,
     /// The client's name for itself.
     pub client: String,
-    /// Its address.
+    /// The client's address.
     pub host: String,
-    /// Its partitions, by the name of the topic.
+    /// The member's partitions, by the name of the topic.
     pub partitions: Vec<(String, Vec<u32>)>,
 }
 
@@ -157,7 +158,7 @@ pub enum ChangeCluster {
     Drain {
         /// The node.
         node: u32,
-        /// Whether it is to be drained.
+        /// Whether the node is to be drained.
         on: bool,
     },
     /// Drains a node, and begins to move its replicas to other nodes.

@@ -9,20 +9,20 @@ use super::cluster::GroupMember;
 /// A topic and its settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicInfo {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// Its id, which is never used for another topic.
+    /// The topic's id, which is never used for another topic.
     pub id: u64,
-    /// Its partitions, by number.
+    /// The partitions, by number.
     pub partitions: Vec<PartitionInfo>,
-    /// Its configuration.
+    /// The topic's configuration.
     pub config: Vec<(String, String)>,
 }
 
 /// A partition and its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionInfo {
-    /// Its number in the topic, from 0.
+    /// The partition's number in the topic, from 0.
     pub partition: u32,
     /// The shard that owns it.
     pub shard: u32,
@@ -35,11 +35,11 @@ pub struct PartitionInfo {
 /// A consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupInfo {
-    /// Its state, as in Kafka: `Empty` without members, `Stable` when all have their partitions.
+    /// The group's state, as in Kafka: `Empty` without members, `Stable` when all have their partitions.
     pub state: String,
-    /// How its partitions are assigned.
+    /// How the group's partitions are assigned.
     pub assignor: String,
-    /// Its members.
+    /// The group's members.
     pub members: Vec<GroupMember>,
     /// The next offset to read, by topic and partition.
     pub offsets: BTreeMap<(String, u32), i64>,

@@ -47,7 +47,7 @@ pub struct PartitionMove {
     pub topic: String,
     /// The id of its topic, for [`Admin::replicas`].
     pub topic_id: u64,
-    /// Its number in the topic.
+    /// The partition's number in the topic.
     pub partition: u32,
     /// The node that leads it.
     pub leader: Option<u32>,
@@ -55,7 +55,7 @@ pub struct PartitionMove {
     pub adding: Vec<u32>,
     /// The nodes that lose theirs in the end.
     pub removing: Vec<u32>,
-    /// For people: why it cannot go on.
+    /// For people: why the move cannot go on.
     pub obstacle: Option<String>,
 }
 

@@ -9,18 +9,18 @@ use super::cluster::{ClusterInfo, ClusterNode, PartitionReplicas};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeRestart {
-    /// Its number.
+    /// The node's number.
     pub node: u32,
-    /// Whether it leads the metadata quorum.
+    /// Whether the node leads the metadata quorum.
     pub leads_quorum: bool,
     /// Whether the metadata quorum has no leader, or needs this node until other voters run.
     pub quorum_needs: bool,
     /// The partitions that would take no records without it, until other replicas are in sync.
     pub needed_by: Vec<(String, u32)>,
-    /// How many partitions take no records without it, because they have too few replicas.
+    /// How many partitions take no records without the node, because they have too few replicas.
     pub alone: u32,
-    /// How many of its replicas belong to topics that the user may not describe. It is not known whether
-    /// those need it.
+    /// How many of the node's replicas belong to topics that the user may not describe. It is not known
+    /// whether those topics need the node.
     pub hidden: u32,
 }
 
@@ -125,14 +125,15 @@ impl Unseen {
         }
     }
 
-    /// Whether they are one partition, with all replicas in sync on `running` nodes. It needs none of them.
+    /// Whether the unseen replicas are one partition, all in sync on `running` nodes. Such a partition needs
+    /// no single node.
     pub fn is_one_sound_partition(&self, running: &[u32]) -> bool {
         let nodes = || self.0.iter().filter(|node| node.replicas > 0);
         nodes().all(|node| node.replicas == 1 && node.out_of_sync == 0 && running.contains(&node.node))
             && nodes().map(|node| node.leads).sum::<u32>() == 1
     }
 
-    /// Those of one node.
+    /// The number of unseen replicas on one node.
     pub fn of(&self, node: u32) -> u32 {
         self.0.iter().find(|known| known.node == node).map_or(0, |known| known.replicas)
     }

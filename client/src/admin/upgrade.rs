@@ -39,7 +39,7 @@ pub struct UpgradeInfo {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeRelease {
-    /// Its number.
+    /// The node's number.
     pub node: u32,
     /// The version of its software, if it is known.
     pub software: Option<String>,

@@ -39,7 +39,7 @@ impl PartitionStream {
         Ok(PartitionStream { reader: Reader::new(Arc::clone(&from.endpoint), Some(queue)), queue, name })
     }
 
-    /// Its partition.
+    /// The partition that the stream reads.
     pub fn partition(&self) -> &TopicPartition {
         &self.name
     }

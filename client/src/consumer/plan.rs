@@ -41,9 +41,9 @@ pub(crate) struct ConsumerPlan {
 pub(crate) struct MemberPlan {
     pub group: String,
     pub topics: Vec<String>,
-    /// It also reads the topics whose whole names match.
+    /// The member also reads the topics whose whole names match.
     pub pattern: Option<Regex>,
-    /// Where it starts in partitions without a committed offset.
+    /// Where the member starts in partitions without a committed offset.
     pub from: Position,
     pub reset: OffsetReset,
     /// The name that it keeps over restarts.
@@ -69,7 +69,7 @@ impl MemberPlan {
         }
     }
 
-    /// How it commits.
+    /// How the member commits.
     pub fn commits(&self) -> Commits {
         self.reading.commits.unwrap_or_default()
     }
@@ -91,7 +91,7 @@ pub(crate) struct WorkerPlan {
 /// How a worker inside a broker takes its jobs. It does not create its queue.
 #[derive(Clone, Copy, Debug)]
 pub struct Steering {
-    /// Its place among the workers of the queue.
+    /// The worker's place among the workers of the queue.
     pub role: Role,
     /// A partition with a higher number has more urgent records.
     pub has_priorities: bool,
@@ -100,10 +100,10 @@ pub struct Steering {
 /// The place of a worker among those of its queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It shares the records with other consumers.
+    /// The worker shares the records with other consumers.
     Consumer,
-    /// It is the only consumer.
+    /// The worker is the only consumer.
     Sole,
-    /// It takes single records, and never waits for one. It does not count as a consumer.
+    /// The worker takes single records, and never waits for one. It does not count as a consumer.
     Guest,
 }

@@ -91,9 +91,10 @@ impl Reader {
         is_batch: bool,
         context: &mut Context<'_>,
     ) -> Poll<Result<ConsumerEvent, Interruption>> {
-        let next = match is_batch {
-            true => ready!(self.poll_batch(context)).map(ConsumerEvent::Batch),
-            false => ready!(self.poll_record(context)).map(ConsumerEvent::Record),
+        let next = if is_batch {
+            ready!(self.poll_batch(context)).map(ConsumerEvent::Batch)
+        } else {
+            ready!(self.poll_record(context)).map(ConsumerEvent::Record)
         };
         Poll::Ready(match next {
             Err(Interruption::End(partition, offset)) => Ok(ConsumerEvent::End { partition, offset }),
@@ -110,9 +111,10 @@ impl Reader {
             if only.is_none() && queues.has_news() {
                 return Err(Interruption::News);
             }
-            match queues.hand_out(*round, records.iter().take(count).map(|record| record.offset), next) {
-                true => *in_hand = Some(round.queue),
-                false => records.clear(),
+            if queues.hand_out(*round, records.iter().take(count).map(|record| record.offset), next) {
+                *in_hand = Some(round.queue);
+            } else {
+                records.clear();
             }
             Ok(())
         })

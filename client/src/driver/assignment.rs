@@ -25,9 +25,10 @@ pub(super) async fn give_back(pool: &Arc<Pool>, member: &Membership) {
         let (free, has_others) = member.inbox.with(|queues| queues.free(now()));
         if free.is_empty() {
             // The wait for marks ends by the clock.
-            match has_others {
-                true => drop(pool.runtime.timeout(Duration::from_secs(1), changed).await),
-                false => changed.await,
+            if has_others {
+                let _ = pool.runtime.timeout(Duration::from_secs(1), changed).await;
+            } else {
+                changed.await;
             }
             continue;
         }
@@ -84,7 +85,8 @@ pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
             changed.await;
             continue;
         }
-        // It does not wait for an open transaction with offsets, because the partitions may change meanwhile.
+        // The request does not wait for an open transaction with offsets, because the partitions may change
+        // meanwhile.
         match committed(pool, member, unplaced.iter().map(|(_, name)| name), Duration::ZERO).await {
             Ok(offsets) => {
                 backoff.reset();

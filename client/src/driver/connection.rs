@@ -120,7 +120,7 @@ pub(crate) struct Connection {
     seats: AtomicUsize,
     /// The partitions that it was used for, and the epochs of their leaders.
     routes: Lock<BTreeMap<(Arc<str>, u32), i32>>,
-    /// Its first login is not complete, so the application has not got it.
+    /// The first authentication is not complete, so the application has not got the connection.
     pub logs_in: AtomicBool,
     ended: AtomicBool,
 }
@@ -668,7 +668,7 @@ impl End {
                 ConnectError::NotABroker { address, reason: format!("{TLS_FAILED}{error}").into() }
             }
             Self::Closed => ConnectError::ClosedEarly { address },
-            Self::Io(error) => ConnectError::NoBroker { address, reason: plain_words(&error) },
+            Self::Io(error) => ConnectError::NoBroker { address, reason: plain_message(&error) },
             Self::Session(SessionError::Refused(refusal)) => ConnectError::Refused { address, refusal },
             // The first bytes of the answer were taken for the length of a frame.
             Self::Session(SessionError::Frame(FrameError::TooLarge { length }))
@@ -686,7 +686,7 @@ impl End {
 impl fmt::Display for End {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Io(error) => f.write_str(&plain_words(error)),
+            Self::Io(error) => f.write_str(&plain_message(error)),
             Self::Session(error) => error.fmt(f),
             Self::Closed => f.write_str("the broker closed it"),
             Self::Replaced => f.write_str("the broker does not answer, and another one leads"),
@@ -735,7 +735,7 @@ fn too_large(error: ringlog_protocol::EncodeError) -> RequestError {
 }
 
 /// Describes an I/O error without its number.
-fn plain_words(error: &std::io::Error) -> Arc<str> {
+fn plain_message(error: &std::io::Error) -> Arc<str> {
     match error.kind() {
         ErrorKind::ConnectionRefused => "connection refused".into(),
         ErrorKind::ConnectionReset => "connection reset".into(),

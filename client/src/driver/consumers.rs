@@ -47,7 +47,7 @@ impl Drop for ConsumerEntry {
 
 /// A consumer whose topic and partitions exist.
 pub(super) struct Checked {
-    /// Its first partition that does not exist.
+    /// The source of the topic's first partition that does not exist yet.
     source: Source,
     starts: Vec<(u32, Position)>,
     reads_all: bool,

@@ -47,9 +47,10 @@ impl Pool {
             return Ok(connection);
         }
         self.learn_nodes().await?;
-        match self.is_cluster() {
-            true => Ok(self.describe(None).await?.connection),
-            false => Ok(self.connection(None).await?),
+        if self.is_cluster() {
+            Ok(self.describe(None).await?.connection)
+        } else {
+            Ok(self.connection(None).await?)
         }
     }
 

@@ -162,8 +162,8 @@ async fn commit_first(
     }
 }
 
-/// Those of these partitions that have no offset. None of them if members keep committing: then the group has
-/// begun in this topic long ago.
+/// Returns the given partitions that have no offset. Returns none if members keep committing: then the group
+/// has begun in this topic long ago.
 async fn without_offset(
     pool: &Arc<Pool>,
     member: &Membership,

@@ -109,9 +109,10 @@ async fn exchange(connection: &Connection, method: &Method) -> Result<u64, Reque
             let challenge = send(mechanism, client.first()).await?.token;
             let (proof, expected) = client.prove(&challenge, password).map_err(|why| failed(why.0))?;
             let last = send(mechanism, proof).await?;
-            match last.token == expected.as_bytes() {
-                true => Ok(last.lifetime_ms),
-                false => Err(failed("it cannot show that it knows the user")),
+            if last.token == expected.as_bytes() {
+                Ok(last.lifetime_ms)
+            } else {
+                Err(failed("it cannot show that it knows the user"))
             }
         }
     }

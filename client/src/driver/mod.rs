@@ -385,8 +385,8 @@ impl Engine {
 }
 
 impl EndpointEntry {
-    /// Whether it counts for the limit of endpoints. The topics of a `MultiProducer` do not: they have no
-    /// budget of their own.
+    /// Whether the endpoint counts for the limit of endpoints. The topics of a `MultiProducer` do not: they
+    /// have no budget of their own.
     fn is_counted(&self) -> bool {
         !matches!(self, Self::Producer(producer) if producer.shared.settings.budget.is_some())
     }

@@ -85,9 +85,9 @@ struct EncodedBatch {
 #[derive(Clone, Copy, PartialEq)]
 enum Size {
     NotRefused,
-    /// The broker has refused it for its size, so it is split before it is sent again.
+    /// The broker has refused the batch for its size, so it is split before it is sent again.
     TooLarge,
-    /// It could not be split, so the next such refusal ends it.
+    /// The batch could not be split, so the next such refusal ends it.
     Final,
 }
 

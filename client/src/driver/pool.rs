@@ -58,7 +58,7 @@ pub(super) struct Node {
     pub reached: Option<Arc<str>>,
     /// The address from the cluster's metadata.
     pub advertised: Option<Arc<str>>,
-    /// When it last refused as a leader, or did not answer.
+    /// When the node last refused as a leader, or did not answer.
     pub distrusted_at: Option<Instant>,
 }
 
@@ -408,7 +408,7 @@ impl Pool {
             if self.is_cluster() {
                 self.forget_name(topic);
                 self.distrust_node(known.leader);
-                // Its machine may be gone.
+                // The leader's machine may be gone.
                 let _ = self.runtime.timeout(SILENT_AFTER, self.topic(topic)).await;
                 let leader = self.cached(topic, known.partition).as_ref().map(leader_of);
                 if leader != Some(leader_of(known)) {

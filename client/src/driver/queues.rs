@@ -143,9 +143,10 @@ impl Source {
         let connection = seat.connection();
         let work = async {
             let (handle, opened) = connection.open_partition(topic, partition).await?;
-            let ended = match opened.topic_id == self.topic_id {
-                true => self.work(connection, (partition, handle), backoff).await.map_err(AdminError::from),
-                false => Err(AdminError::TopicRecreated { topic: Arc::clone(topic) }),
+            let ended = if opened.topic_id == self.topic_id {
+                self.work(connection, (partition, handle), backoff).await.map_err(AdminError::from)
+            } else {
+                Err(AdminError::TopicRecreated { topic: Arc::clone(topic) })
             };
             // With its reply, the broker has handled all that was sent before.
             let _ = connection.ask(Kind::Close, handle, &()).await;

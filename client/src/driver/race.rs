@@ -23,9 +23,10 @@ pub(crate) async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
         let next = waiting.next();
         let is_last = next.is_none();
         running.extend(next.map(|(place, attempt)| async move { (place, attempt.await) }));
-        let ended = match is_last {
-            true => running.next().await,
-            false => runtime.timeout(patience, running.next()).await.ok().flatten(),
+        let ended = if is_last {
+            running.next().await
+        } else {
+            runtime.timeout(patience, running.next()).await.ok().flatten()
         };
         match ended {
             Some((_, Ok(success))) => return Ok(success),

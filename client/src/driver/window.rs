@@ -24,17 +24,17 @@ use crate::platform::marks::{mutant, reached};
 /// The result of sending a batch.
 #[derive(Clone, Debug)]
 pub(crate) enum Answer {
-    /// It is in the log; this is its base offset.
+    /// The batch is in the log, with this base offset.
     Accepted(i64),
-    /// It was not appended this time, and may be sent again.
+    /// The batch was not appended this time, and may be sent again.
     RefusedForNow,
-    /// It was not appended, because a record before it is missing.
+    /// The batch was not appended, because a record before it is missing.
     GapBefore,
-    /// It was not appended, because the broker does not know the producer any more.
+    /// The batch was not appended, because the broker does not know the producer any more.
     Forgotten,
-    /// It was not appended this time, and cannot be sent again.
+    /// The batch was not appended this time, and cannot be sent again.
     Refused(Refusal),
-    /// It was not sent.
+    /// The batch was not sent.
     NotSent,
     /// The connection ended before the reply.
     Lost,
@@ -49,7 +49,7 @@ pub(crate) type Completed<B> = Vec<(B, Result<i64, DeliveryError>)>;
 #[derive(Debug)]
 pub(crate) struct Returned<B> {
     pub batch: B,
-    /// It may be in the log.
+    /// Whether the batch may be in the log.
     pub in_doubt: bool,
 }
 
@@ -85,7 +85,7 @@ struct Flight<B> {
 #[derive(Debug, PartialEq, Eq)]
 enum State {
     Away,
-    /// It was not sent, or its reply was lost.
+    /// The batch was not sent, or its reply was lost.
     Back,
     /// The broker did not append it.
     Refused {

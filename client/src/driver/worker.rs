@@ -22,7 +22,7 @@ pub(crate) struct Worker {
     state: Lock<State>,
     /// Notified when there is a job or an error for the application, and when a partition is linked.
     pub arrived: Notify,
-    /// Notified when it is closed and has no job any more, and then when a link ends.
+    /// Notified when the worker is closed and has no job any more, and then when a link ends.
     pub ending: Notify,
 }
 
@@ -34,7 +34,7 @@ pub(crate) struct WorkerEnd(pub Arc<Worker>);
 struct State {
     prefetch: usize,
     steering: Option<Steering>,
-    /// Those that the topic had at the start.
+    /// How many partitions the topic had at the start.
     partitions: usize,
     /// By partition.
     slots: BTreeMap<u32, Slot>,
@@ -42,7 +42,7 @@ struct State {
     turn: u32,
     /// The jobs that the application has not taken.
     ready: VecDeque<(Held, ConsumedRecord)>,
-    /// Those that it has, by their numbers.
+    /// The jobs that the application has, by their numbers.
     taken: BTreeMap<u64, Held>,
     last_number: u64,
     error: Option<QueueError>,
@@ -59,8 +59,8 @@ struct Slot {
     has_more: bool,
     /// When this process was last known to run.
     awake: Instant,
-    /// It has not run for half a lock since the last answer. So the next one may have waited in the socket
-    /// until its locks had expired.
+    /// The process has not run for half a lock since the last answer. So the next answer may have waited in
+    /// the socket until its locks had expired.
     was_paused: bool,
 }
 
@@ -72,7 +72,7 @@ impl Slot {
 
 struct Held {
     claim: Claim,
-    /// When its lock began again. `None`: the broker has refused to extend it.
+    /// When the job's lock began again. `None`: the broker has refused to extend the lock.
     since: Option<Instant>,
 }
 
@@ -81,7 +81,7 @@ impl Held {
         !self.claim.link.has_ended() && self.since.is_some_and(|since| now() - since < self.claim.link.lock)
     }
 
-    /// Whether it is from this link, and a quarter of its lock has passed.
+    /// Whether the job is from this link, and a quarter of its lock has passed.
     fn is_aging(&self, link: &Arc<Link>) -> bool {
         Arc::ptr_eq(&self.claim.link, link) && self.since.is_some_and(|since| now() - since >= link.lock / 4)
     }
@@ -152,7 +152,7 @@ impl Worker {
         state.room() > 0 && !state.has_enough_bytes()
     }
 
-    /// Whether it is linked to all partitions.
+    /// Whether the worker is linked to all partitions.
     pub fn has_joined(&self) -> bool {
         let state = self.state.lock();
         state.slots.len() >= state.partitions
@@ -190,7 +190,7 @@ impl Worker {
         self.arrived.notify_all();
     }
 
-    /// It asks for no more jobs, and returns those that the application has not taken.
+    /// Asks for no more jobs, and returns those that the application has not taken.
     pub fn close(&self) {
         self.change(|state| {
             state.is_closed = true;
@@ -198,7 +198,7 @@ impl Worker {
         });
     }
 
-    /// Whether it is closed, and the application has no job. Its links end then.
+    /// Whether the worker is closed, and the application has no job. The links end then.
     pub fn is_finished(&self) -> bool {
         self.state.lock().is_finished()
     }

@@ -29,7 +29,7 @@ pub(crate) struct Claim {
     pub link: Arc<Link>,
     pub offset: i64,
     pub deliveries: u32,
-    /// That of the leader which has appended the record.
+    /// The epoch of the leader that has appended the record.
     pub epoch: i32,
 }
 

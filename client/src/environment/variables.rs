@@ -13,7 +13,7 @@ pub enum EnvError {
     Variable {
         /// The variable.
         name: &'static str,
-        /// What is wrong with it.
+        /// What is wrong with the variable.
         reason: Arc<str>,
     },
     /// No connection could be made.

@@ -82,7 +82,7 @@ pub enum ConnectError {
     BadAddress {
         /// The address that the application gave.
         address: Arc<str>,
-        /// Why it cannot be used.
+        /// Why the address cannot be used.
         reason: Arc<str>,
     },
     /// The host name of an address could not be looked up.
@@ -130,7 +130,7 @@ pub enum ConnectError {
     NotABroker {
         /// The address that was tried.
         address: Arc<str>,
-        /// What is wrong with its data.
+        /// What is wrong with the received data.
         reason: Arc<str>,
     },
     /// The address belongs to another node of this cluster, or to another cluster.
@@ -194,9 +194,10 @@ fn unless_out_of_files(reason: &str, advice: &'static str) -> &'static str {
 }
 
 fn refuser(address: &str, refusal: &Refusal) -> String {
-    match refusal.is_by_client() {
-        true => format!("no connection to {address}"),
-        false => format!("the broker at {address} refused the connection"),
+    if refusal.is_by_client() {
+        format!("no connection to {address}")
+    } else {
+        format!("the broker at {address} refused the connection")
     }
 }
 
@@ -271,7 +272,7 @@ pub enum AdminError {
         "the broker's reply cannot be read: {reason}; check that client and broker have the same version"
     )]
     BadAnswer {
-        /// What is wrong with it.
+        /// What is wrong with the reply.
         reason: Arc<str>,
     },
 }
@@ -343,7 +344,7 @@ pub enum OpenError {
     BadSetting {
         /// The builder's method for the setting.
         setting: &'static str,
-        /// What is wrong with it.
+        /// What is wrong with the setting.
         reason: Arc<str>,
     },
     /// The client has the maximum number of producers and consumers.
@@ -414,11 +415,10 @@ pub enum SendError {
 
 /// What to do about a record that is too large. A topic's limit is set when it is created.
 fn too_large_hint(limit: usize) -> String {
-    match limit < MAX_BATCH_BYTES {
-        true => format!(
-            "split it, compress it, or raise max.message.bytes of the topic (at most {MAX_BATCH_BYTES})"
-        ),
-        false => "split it: no topic accepts more".to_owned(),
+    if limit < MAX_BATCH_BYTES {
+        format!("split it, compress it, or raise max.message.bytes of the topic (at most {MAX_BATCH_BYTES})")
+    } else {
+        "split it: no topic accepts more".to_owned()
     }
 }
 
@@ -738,7 +738,7 @@ pub enum ConsumeError {
         offset: i64,
         /// The offset of its last record, if its header can be read.
         last_offset: Option<i64>,
-        /// What is wrong with it.
+        /// What is wrong with the batch.
         reason: Arc<str>,
     },
     /// The driver has ended.

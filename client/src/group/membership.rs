@@ -184,7 +184,7 @@ impl Membership {
 
     // For the other tasks, and the consumer.
 
-    /// A request about its group.
+    /// A request about the member's group.
     pub fn request(&self, action: GroupAction) -> MemberRequest {
         GroupRequest { group: self.plan.group.clone(), action }.into()
     }
@@ -199,12 +199,12 @@ impl Membership {
         self.state.lock().replaced.clone()
     }
 
-    /// The topics that it wants.
+    /// The topics that the member wants.
     pub fn topics(&self) -> Vec<String> {
         self.state.lock().topics.clone()
     }
 
-    /// It wants these topics from now on.
+    /// Sets the topics that the member wants.
     pub fn set_topics(&self, topics: Vec<String>) {
         if self.topics() != topics {
             self.state.lock().topics = topics;
@@ -212,7 +212,7 @@ impl Membership {
         }
     }
 
-    /// The partitions that it may read, and that are not in the inbox.
+    /// The partitions that the member may read, and that are not in the inbox.
     pub fn missing(&self) -> Vec<GroupPartition> {
         let owned = self.inbox.with(|queues| queues.owned());
         self.state.lock().partitions.difference(&owned).copied().collect()

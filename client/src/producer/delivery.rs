@@ -18,9 +18,9 @@ use crate::wakes;
 /// Where an acknowledged record is in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acked {
-    /// Its partition.
+    /// The record's partition.
     pub partition: u32,
-    /// Its offset; -1 if the producer asked for no ack, or the record is scheduled.
+    /// The record's offset; -1 if the producer asked for no ack, or the record is scheduled.
     pub offset: i64,
 }
 
@@ -35,7 +35,7 @@ pub struct Acked {
 pub struct Delivery {
     outcome: Arc<Outcome>,
     index: u32,
-    /// Its error was returned.
+    /// Whether the delivery has returned its error.
     is_seen: AtomicBool,
     /// The index of this delivery's waker in the outcome, after the first poll.
     slot: Option<usize>,

@@ -23,13 +23,13 @@ const LOG_TARGET: &str = "ringlog_client::failures";
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FailedBatch {
-    /// Their topic.
+    /// The topic of the records.
     pub topic: Arc<str>,
-    /// Their partition.
+    /// The partition of the records.
     pub partition: u32,
-    /// How many they are.
+    /// The number of records.
     pub records: u32,
-    /// Why they have failed.
+    /// Why the records have failed.
     pub error: DeliveryError,
 }
 

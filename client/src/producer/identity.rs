@@ -44,7 +44,8 @@ impl Identity {
         }
     }
 
-    /// How many partitions it can write to, if not to all: a name is resumed in each partition before.
+    /// How many partitions the producer can write to, if not to all: a name is resumed in each partition
+    /// before.
     pub fn most_partitions(&self) -> Option<u32> {
         match self {
             Identity::Named(_, starts) => Some(starts.len() as u32),

@@ -14,7 +14,7 @@ use crate::record::Record;
 pub struct Failed<E> {
     /// The record, as it was given.
     pub record: Record,
-    /// Why it has failed.
+    /// Why the record has failed.
     pub error: E,
 }
 

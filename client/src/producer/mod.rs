@@ -415,9 +415,12 @@ impl Endpoint<Accumulator> {
     /// Rings the driver's doorbell if `ring` is true.
     fn ring_if(&self, ring: bool) -> Result<(), SendError> {
         self.commands.remember();
-        let rings = || match self.shared.is_worth_sending_at_once() {
-            true => self.commands.ring_and_run(self.id),
-            false => self.commands.ring(self.id),
+        let rings = || {
+            if self.shared.is_worth_sending_at_once() {
+                self.commands.ring_and_run(self.id)
+            } else {
+                self.commands.ring(self.id)
+            }
         };
         if !ring || rings() {
             return Ok(());

@@ -34,12 +34,12 @@ pub(crate) struct Source {
 /// What came of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It was written to the log. The offset is `None` if it was removed since.
+    /// The record was written to the log. The offset is `None` if the record was removed since.
     Written {
-        /// Its offset.
+        /// The record's offset.
         offset: Option<i64>,
     },
-    /// It is not in the log, and will never be.
+    /// The record is not in the log, and will never be.
     Never,
 }
 

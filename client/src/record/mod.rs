@@ -109,15 +109,15 @@ pub struct ConsumedRecord {
     pub topic: Arc<str>,
     /// The partition it came from.
     pub partition: u32,
-    /// Its offset in the partition.
+    /// The record's offset in the partition.
     pub offset: i64,
-    /// Its time, in Unix milliseconds.
+    /// The record's time, in Unix milliseconds.
     pub timestamp_ms: i64,
-    /// Its key, if it has one.
+    /// The key, if the record has one.
     pub key: Option<Bytes>,
-    /// Its value; `None` is a tombstone.
+    /// The value; `None` is a tombstone.
     pub value: Option<Bytes>,
-    /// Its headers, in their order.
+    /// The headers, in their order.
     pub headers: Vec<Header>,
 }
 

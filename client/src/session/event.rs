@@ -128,7 +128,7 @@ impl Reply {
 #[derive(Debug, PartialEq)]
 pub(crate) struct Lost<T> {
     pub token: T,
-    /// Whether it may have reached the broker.
+    /// Whether the request may have reached the broker.
     pub sent: bool,
 }
 

@@ -68,8 +68,8 @@ fn without_an_executor_the_error_says_what_to_do() {
     let broker = FakeBroker::start(1, |_| Verdict::Serve);
     let error = block_on(Client::builder().driver(Driver::Glommio).connect(broker.addresses())).err();
     assert_eq!(error, Some(ConnectError::NoRuntime { runtime: "glommio" }));
-    let words = error.map(|error| error.to_string()).unwrap_or_default();
-    assert!(words.contains("glommio") && words.contains("Driver::Thread"), "{words}");
+    let message = error.map(|error| error.to_string()).unwrap_or_default();
+    assert!(message.contains("glommio") && message.contains("Driver::Thread"), "{message}");
 }
 
 #[test]

@@ -112,8 +112,8 @@ fn without_a_runtime_the_error_says_what_to_do() {
     let broker = broker();
     let error = block_on(Client::builder().driver(Driver::Tokio).connect(broker.addresses())).err();
     assert_eq!(error, Some(ConnectError::NoRuntime { runtime: "tokio" }));
-    let words = error.map(|error| error.to_string()).unwrap_or_default();
-    assert!(words.contains("tokio") && words.contains("Driver::Thread"), "{words}");
+    let message = error.map(|error| error.to_string()).unwrap_or_default();
+    assert!(message.contains("tokio") && message.contains("Driver::Thread"), "{message}");
 }
 
 #[test]

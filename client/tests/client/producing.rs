@@ -400,8 +400,9 @@ fn an_unknown_topic_and_an_absent_broker_are_named() {
     let port =
         std::net::TcpListener::bind("127.0.0.1:0").and_then(|l| l.local_addr()).expect("a port").port();
     let absent = world::connect(Client::builder(), &[format!("127.0.0.1:{port}")]).err();
-    let words = format!("no broker at 127.0.0.1:{port}: connection refused; start one with `ringlog serve`");
-    assert_eq!(absent.map(|error| error.to_string()), Some(words));
+    let message =
+        format!("no broker at 127.0.0.1:{port}: connection refused; start one with `ringlog serve`");
+    assert_eq!(absent.map(|error| error.to_string()), Some(message));
     assert_eq!(world::connect(Client::builder(), &[]).err(), Some(ConnectError::NoAddress));
 }
 

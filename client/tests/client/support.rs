@@ -555,7 +555,7 @@ impl Connection {
                 self.send(encode(Kind::UnsubscribeReply, request, 0, 0, &()).freeze());
             }
             Kind::ListOffsets => {
-                let at = frame.message::<ListOffsets>().expect("a question").at;
+                let at = frame.message::<ListOffsets>().expect("a request").at;
                 let high_watermark = world.end(partition);
                 let offset = if at == Position::End { high_watermark } else { 0 };
                 let reply = ListOffsetsReply { offset, timestamp: -1, start_offset: 0, high_watermark };

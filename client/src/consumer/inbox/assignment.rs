@@ -162,7 +162,8 @@ impl Queues {
         Snapshot { resets: self.assignment.resets, offsets: new.collect() }
     }
 
-    /// These offsets, as far as the member has their partitions. The records before them are processed.
+    /// A snapshot of the given offsets, as far as the member has their partitions. The records before them
+    /// are processed.
     pub fn snapshot_of(&mut self, given: &[(TopicPartition, i64)]) -> Snapshot {
         let mut offsets = Vec::new();
         for (name, offset) in given {

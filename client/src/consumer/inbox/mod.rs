@@ -106,8 +106,8 @@ pub(crate) struct Queues {
     waiting: VecDeque<QueueId>,
     turns: usize,
     /// An error that ends no partition, and whether the application has got one since the last subscription.
-    trouble: Option<ConsumeError>,
-    has_said_trouble: bool,
+    error: Option<ConsumeError>,
+    has_reported_error: bool,
     assignment: Assignment,
     /// The application has dropped the consumer.
     is_closed: bool,

@@ -24,9 +24,10 @@ impl Progress {
     /// The application gets the records with these offsets, which grow.
     pub fn returned(&mut self, offsets: impl Iterator<Item = i64>, needs_marks: bool) {
         for offset in offsets {
-            match needs_marks {
-                true => drop(self.unmarked.insert(offset)),
-                false => self.in_hand = Some((self.in_hand.map_or(offset, |(first, _)| first), offset)),
+            if needs_marks {
+                self.unmarked.insert(offset);
+            } else {
+                self.in_hand = Some((self.in_hand.map_or(offset, |(first, _)| first), offset));
             }
             self.uncommitted_to = Some(offset + 1);
         }

@@ -75,7 +75,7 @@ pub(super) struct Queue {
     /// Bytes taken since the subscription was last woken to grant credit.
     pub freed_bytes: usize,
     pub turn: Turn,
-    /// It is in the inbox's list of queues that have items.
+    /// Whether the queue is in the inbox's list of queues that have items.
     pub is_listed: bool,
     pub is_paused: bool,
     /// The round before this one has failed, so the subscription waits before it begins.
@@ -120,7 +120,7 @@ impl Queue {
         }
     }
 
-    /// Whether its subscription should receive.
+    /// Whether the queue's subscription should receive.
     pub fn runs(&self) -> bool {
         !self.is_paused && !self.is_over && self.revoked_at.is_none()
     }

@@ -9,9 +9,9 @@ use crate::wakes;
 
 /// What a subscription does next.
 pub(crate) enum Start {
-    /// It begins a round at this position, after a pause if the last one has failed.
+    /// Begins a round at this position, after a pause if the last round has failed.
     At { round: Round, position: Position, is_retry: bool },
-    /// It waits for a change of its queue.
+    /// Waits for a change of its queue.
     Later,
     /// The consumer does not have the partition any more.
     Never,
@@ -43,7 +43,7 @@ impl Queues {
 
     /// The broker pushes from this offset on.
     pub fn located(&mut self, round: Round, offset: i64) {
-        self.has_said_trouble = false;
+        self.has_reported_error = false;
         if let Some(queue) = self.in_round(round).filter(|queue| queue.offset().is_none()) {
             // Only that is waited for, and the tasks of a member would look at all queues each time.
             if queue.position.replace(Position::Offset(offset)) == Some(Position::End) {
@@ -111,9 +111,9 @@ impl Queues {
     }
 
     /// Gives the application an error that ends no partition, once until a subscription succeeds again.
-    pub fn report(&mut self, trouble: ConsumeError) {
-        if !std::mem::replace(&mut self.has_said_trouble, true) {
-            self.trouble = Some(trouble);
+    pub fn report(&mut self, error: ConsumeError) {
+        if !std::mem::replace(&mut self.has_reported_error, true) {
+            self.error = Some(error);
             self.wake_consumer();
         }
     }

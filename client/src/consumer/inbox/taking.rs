@@ -67,8 +67,8 @@ impl Queues {
                 return Poll::Ready(taken);
             }
         }
-        if let Some(trouble) = self.trouble.take() {
-            return Poll::Ready(Err(Interruption::Error(trouble)));
+        if let Some(error) = self.error.take() {
+            return Poll::Ready(Err(Interruption::Error(error)));
         }
         if self.has_ended() {
             return Poll::Ready(Err(Interruption::Over));

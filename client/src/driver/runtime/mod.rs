@@ -88,7 +88,7 @@ pub enum Driver {
 #[cfg_attr(any(not(target_os = "linux"), ringlog_portable), expect(dead_code))]
 pub(crate) struct Place {
     pub driver: Driver,
-    /// It takes precedence.
+    /// A dialer takes precedence over `driver`.
     pub dialer: Option<Dialer>,
     pub spin: Duration,
     /// The driver calls code of the application.

@@ -9,7 +9,7 @@ use super::timers::Timers;
 use super::tokio::run_timers;
 use crate::error::ConnectError;
 
-/// These systems have none, so the client's thread does all the work.
+/// These systems have no event loop, so the client's thread does all the work.
 #[derive(Debug)]
 pub(crate) enum EventLoop {}
 

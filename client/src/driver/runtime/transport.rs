@@ -19,9 +19,9 @@ pub(crate) enum Ended {
 
 /// One connection, as its I/O task uses it.
 pub(crate) trait Transport: Send + Sync + 'static {
-    /// Whether it has ended.
+    /// Whether the connection has ended.
     fn has_ended(&self) -> bool;
-    /// Waits until it has ended.
+    /// Waits until the connection has ended.
     fn ended(&self) -> impl Future<Output = ()> + Send;
     /// Takes received bytes.
     fn receive(&self, bytes: &[u8]);

@@ -48,7 +48,7 @@ pub(crate) struct ProducerSettings {
     pub delivery_timeout: Duration,
     pub max_in_flight: usize,
     pub stop_on_failure: bool,
-    /// Its records go to the schedule logs.
+    /// Whether the records go to the schedule logs.
     pub is_scheduled: bool,
     pub identity: Identity,
     pub failures: Arc<Failures>,
@@ -148,9 +148,9 @@ pub(crate) struct Batch {
     sequence: u64,
     outcome: Arc<Outcome>,
     charge: usize,
-    /// How many records it has.
+    /// How many records the batch has.
     pub records: u32,
-    /// When its first record was admitted.
+    /// When the first record of the batch was admitted.
     pub opened_at: Instant,
     /// The offset that its first record must get.
     pub at_offset: Option<i64>,

@@ -9,7 +9,7 @@ use ringlog_reactor::Random;
 pub struct Stream {
     pub topic: &'static str,
     pub partitions: u32,
-    /// They replace the settings that all topics have.
+    /// Settings of this topic, which replace those that all topics have.
     pub settings: &'static [(&'static str, &'static str)],
     /// The mean number of records a second.
     pub rate: f64,

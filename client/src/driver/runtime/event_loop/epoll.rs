@@ -38,7 +38,7 @@ impl Epoll {
     }
 
     pub fn unwatch(&self, descriptor: BorrowedFd<'_>) {
-        // It fails only for a descriptor that is not in the set.
+        // The call fails only for a descriptor that is not in the set.
         let _ = epoll::delete(&self.set, descriptor);
     }
 

@@ -117,8 +117,7 @@ pub(super) fn start_io(
     });
 }
 
-/// It reads until the socket would block: the end of the stream may have shared its event with the last
-/// bytes.
+/// Reads until the socket would block: the end of the stream may have shared its event with the last bytes.
 async fn receive(socket: Arc<Socket>, transport: Arc<impl Transport>) {
     let mut memory = vec![0; RECEIVE_BYTES];
     while !transport.has_ended() {
@@ -138,12 +137,12 @@ async fn receive(socket: Arc<Socket>, transport: Arc<impl Transport>) {
 /// A caller can then return with its first records, and leave a long stream to the background thread.
 async fn let_others_run() {
     let mut has_waited = false;
-    poll_fn(|context| match std::mem::replace(&mut has_waited, true) {
-        true => Poll::Ready(()),
-        false => {
-            context.waker().wake_by_ref();
-            Poll::Pending
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_waited, true) {
+            return Poll::Ready(());
         }
+        context.waker().wake_by_ref();
+        Poll::Pending
     })
     .await;
 }
