@@ -24,6 +24,7 @@ use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::limits::NEXT_LEADER_WITHIN;
 use crate::name::check_name;
 use crate::platform::boxed;
+use crate::platform::cold::{ColdCollect, ColdSort};
 use crate::session::Reply;
 
 #[boxed(Send)]
@@ -68,7 +69,7 @@ pub(super) async fn delete_topic(commands: &CommandSender, name: &str) -> Result
 #[boxed(Send)]
 pub(super) async fn topics(commands: &CommandSender) -> Result<Vec<TopicInfo>, AdminError> {
     let mut topics = commands.call(|pool| async move { pool.current_metadata(None).await }).await?;
-    topics.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    topics.sort_cold_by(|a, b| a.name.cmp(&b.name));
     Ok(topics.into_iter().map(TopicInfo::from).collect())
 }
 
@@ -196,7 +197,7 @@ async fn groups_now(pool: &Arc<Pool>) -> Result<Vec<(String, String)>, AdminErro
             other => return Err(unexpected_reply(&other).into()),
         }
     }
-    groups.sort_unstable();
+    groups.sort_cold_by(Ord::cmp);
     Ok(groups)
 }
 
@@ -208,11 +209,8 @@ pub(super) async fn group(commands: &CommandSender, name: &str) -> Result<GroupI
         return Err(AdminError::BadAnswer { reason: "it does not describe a group".into() });
     };
     let members = members.into_iter().map(GroupMember::from).collect();
-    let mut group = GroupInfo { state, assignor, members, offsets: Default::default() };
-    for one in offsets {
-        group.offsets.insert((one.topic, one.partition), one.offset);
-    }
-    Ok(group)
+    let offsets = offsets.into_iter().map(|one| ((one.topic, one.partition), one.offset)).collect_cold();
+    Ok(GroupInfo { state, assignor, members, offsets })
 }
 
 /// Asks the broker that has a group.

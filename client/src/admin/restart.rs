@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::{ClusterInfo, ClusterNode, PartitionReplicas};
+use crate::platform::cold::ColdCollect;
 
 /// A node of a cluster, and what needs it now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +49,8 @@ pub(crate) struct Minimum<'a> {
 
 impl Minimum<'_> {
     fn is_met(&self, nodes: impl Iterator<Item = u32> + Clone) -> bool {
-        let racks = || BTreeSet::from_iter(nodes.clone().filter_map(|node| self.rack_of.get(&node))).len();
+        let racks =
+            || nodes.clone().filter_map(|node| self.rack_of.get(&node)).collect_cold::<BTreeSet<_>>().len();
         nodes.clone().count() >= self.replicas && (self.racks <= 1 || racks() >= self.racks)
     }
 }

@@ -23,6 +23,7 @@ use futures_core::Stream;
 use crate::driver::command::{Command, CommandSender};
 use crate::error::{AdminError, ConsumeError, OpenError, PartitionError};
 use crate::platform::boxed;
+use crate::platform::cold::ColdCollect;
 use crate::position::Position;
 use crate::record::{ConsumedBatch, ConsumedRecord};
 use event::{ConsumerEvent, TopicPartition};
@@ -238,11 +239,7 @@ impl Consumer {
 }
 
 fn by_partition(lags: BTreeMap<TopicPartition, i64>) -> BTreeMap<u32, i64> {
-    let mut by_partition = BTreeMap::new();
-    for (name, lag) in lags {
-        by_partition.insert(name.partition, lag);
-    }
-    by_partition
+    lags.into_iter().map(|(name, lag)| (name.partition, lag)).collect_cold()
 }
 
 impl Stream for Consumer {

@@ -16,6 +16,7 @@ use crate::consumer::event::TopicPartition;
 use crate::consumer::inbox::Queues;
 use crate::group::membership::{Membership, is_lasting};
 use crate::limits::{LASTING_ERROR_PAUSE, NEXT_LEADER_WITHIN, STARTS_COMMITTED_WITHIN, TOPIC_KNOWN_WITHIN};
+use crate::platform::cold::ColdCollect;
 use crate::platform::now;
 
 /// Gives revoked partitions back when the application is done with them, after their last commit.
@@ -54,7 +55,7 @@ pub(super) async fn take_over(pool: &Arc<Pool>, member: &Membership) {
         // The group names topics by their ids.
         let topics = pool.current_metadata(Some(member.topics())).await.unwrap_or_default();
         let names: BTreeMap<u64, Arc<str>> =
-            topics.into_iter().map(|topic| (topic.id, topic.name.into())).collect();
+            topics.into_iter().map(|topic| (topic.id, topic.name.into())).collect_cold();
         let mut lacks_some = false;
         for one in member.missing() {
             // The partition of an earlier topic with this name is given back first.
@@ -94,7 +95,7 @@ pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
                 let is_new = member.plan.from == Position::End;
                 let first = if is_new { Position::Begin } else { member.plan.from };
                 let new = unplaced.iter().filter(|(_, name)| is_new && !offsets.contains_key(name));
-                let topics: BTreeSet<String> = new.map(|(_, name)| name.topic.to_string()).collect();
+                let topics: BTreeSet<String> = new.map(|(_, name)| name.topic.to_string()).collect_cold();
                 if !topics.is_empty() {
                     let committing = commit_beginnings(pool, member, Vec::from_iter(topics));
                     // After a failure, this member still reads from the beginning.

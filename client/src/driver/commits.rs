@@ -17,6 +17,7 @@ use crate::consumer::inbox::{Offset, QueueId};
 use crate::error::{AdminError, ErrorCode};
 use crate::group::membership::{Commit, Membership};
 use crate::limits::{BACKOFF_MAX, NEXT_LEADER_WITHIN};
+use crate::platform::cold::ColdCollect;
 
 /// The turn of a member to commit.
 struct Turn<'a>(&'a Membership);
@@ -104,7 +105,7 @@ pub(super) async fn committed(
         return Err(AdminError::BadAnswer { reason: "it has no offsets".into() });
     };
     let by_name = |one: GroupOffset| (TopicPartition::new(one.topic, one.partition), one.offset);
-    Ok(offsets.into_iter().map(by_name).collect())
+    Ok(offsets.into_iter().map(by_name).collect_cold())
 }
 
 /// A broker that hangs would take longer than `patience`. The last try gets the time to say why it fails.

@@ -16,6 +16,7 @@ use crate::consumer::inbox::{Inbox, QueueId, Queues};
 use crate::consumer::plan::ConsumerPlan;
 use crate::error::OpenError;
 use crate::limits::{NEXT_LEADER_WITHIN, UNKNOWN_END_COVERS};
+use crate::platform::cold::ColdCollect;
 use crate::platform::marks::reached;
 use crate::platform::wall_clock_ms;
 
@@ -62,7 +63,7 @@ impl Checked {
         }
         let (there, reads_all) = (known.partitions.len() as u32, plan.partitions.is_none());
         let wanted = plan.partitions.unwrap_or_else(|| (0..there).collect());
-        let offsets: BTreeMap<u32, i64> = plan.offsets.into_iter().collect();
+        let offsets: BTreeMap<u32, i64> = plan.offsets.into_iter().collect_cold();
         if let Some(&partition) = wanted.iter().chain(offsets.keys()).find(|partition| **partition >= there) {
             return Err(OpenError::UnknownPartition { topic, partition, partitions: there });
         }

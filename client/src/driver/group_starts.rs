@@ -21,6 +21,7 @@ use crate::consumer::event::TopicPartition;
 use crate::error::{AdminError, ErrorCode};
 use crate::group::membership::Membership;
 use crate::limits::{NEXT_LEADER_WITHIN, OFFSETS_ASKED_AT_ONCE};
+use crate::platform::cold::{ColdCollect, ColdSort};
 use crate::platform::now;
 
 /// Commits the end of each partition in which the group has no offset. Topics and partitions that came after
@@ -32,12 +33,12 @@ pub(super) async fn commit_ends(
 ) -> Result<(), AdminError> {
     // The newest comes first. If this is interrupted, the topics that are left must not look like later ones.
     let mut topics = Vec::from_iter(topics);
-    topics.sort_by_key(|topic| Reverse(topic.id));
+    topics.sort_cold_by_key(|topic| Reverse(topic.id));
     let mut found = Vec::new();
     for topic in topics {
         found.push((topic, without_offset(pool, member, partitions_of(topic)).await?));
     }
-    let named = BTreeSet::from_iter(&member.plan.topics);
+    let named: BTreeSet<_> = member.plan.topics.iter().collect_cold();
     let is_matched = |topic: &TopicMetadata| !named.contains(&topic.name);
     let begun = found.iter().filter(|(topic, new)| is_matched(topic) && new.len() < topic.partitions.len());
     let newest_begun = begun.map(|(topic, _)| topic.id).max();
@@ -122,7 +123,7 @@ async fn commit_starts(
     let mut starts: Vec<(TopicPartition, ListOffsetsReply)> =
         stream::iter(new.clone()).map(look_up).buffered(OFFSETS_ASKED_AT_ONCE).try_collect().await?;
     // Another member may have committed earlier starts meanwhile. Only newer brokers check that themselves.
-    let new = BTreeSet::from_iter(without_offset(pool, member, new).await?);
+    let new: BTreeSet<_> = without_offset(pool, member, new).await?.into_iter().collect_cold();
     starts.retain(|(name, _)| new.contains(name));
     let on_wire = |(name, found): &(TopicPartition, ListOffsetsReply)| GroupOffset {
         topic: name.topic.to_string(),

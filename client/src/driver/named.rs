@@ -16,6 +16,7 @@ use crate::consumer::inbox::{Received, Round, Taken};
 use crate::consumer::unpack::unpack;
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::COORDINATOR_WITHIN;
+use crate::platform::cold::ColdCollect;
 use crate::producer::identity::{Identity, NamedStart};
 use crate::producer::ticket::{Fate, RecordNumber, Source};
 use crate::record::ConsumedRecord;
@@ -77,7 +78,8 @@ async fn find(
     // Sequence numbers begin again after the largest one.
     let age = |sequence: i32| resumed.sequence.wrapping_sub(sequence) & i32::MAX;
     let is_written = |sequence: &&i32| (1..=i32::MAX / 2).contains(&age(**sequence));
-    let mut places: Places = sequences.iter().filter(is_written).map(|sequence| (*sequence, None)).collect();
+    let mut places: Places =
+        sequences.iter().filter(is_written).map(|sequence| (*sequence, None)).collect_cold();
     let mut missing = places.len();
     while missing > 0 && next < resumed.offset {
         let from = next;

@@ -23,6 +23,7 @@ use super::pool::Pool;
 use super::race::first_success;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::limits::{DISTRUSTED_FOR, NEXT_BROKER_AFTER, NODES_ASKED_EVERY, TOPIC_KNOWN_WITHIN};
+use crate::platform::cold::ColdSort;
 use crate::platform::now;
 use crate::session::Reply;
 
@@ -253,7 +254,7 @@ impl Pool {
         }
         let first = turn / 2 % order.len();
         order.rotate_left(first);
-        order.sort_by_key(|(is_distrusted, needs_connection, _)| (*is_distrusted, *needs_connection));
+        order.sort_cold_by_key(|(is_distrusted, needs_connection, _)| (*is_distrusted, *needs_connection));
         order.into_iter().map(|(_, _, shard)| Some(shard)).chain([None]).collect()
     }
 

@@ -14,6 +14,7 @@ use super::notify::Notify;
 use super::worker_link::{Claim, Link, Settling};
 use crate::consumer::plan::{Role, Steering, WorkerPlan};
 use crate::limits::{PREFETCHED_JOB_BYTES, STEERED_JOB_BYTES};
+use crate::platform::cold::ColdCollect;
 use crate::platform::{Instant, now};
 use crate::queue::error::QueueError;
 use crate::record::ConsumedRecord;
@@ -290,8 +291,8 @@ impl Worker {
         let (numbers, extensions): (Vec<u64>, Vec<_>) = self.change(|state| {
             state.slots.entry(link.partition).and_modify(Slot::note_running);
             let waiting = state.ready.iter().filter(|(held, _)| held.is_aging(link));
-            let unread =
-                BTreeMap::from_iter(waiting.map(|(held, _)| (held.claim.offset, held.claim.range())));
+            let unread: BTreeMap<_, _> =
+                waiting.map(|(held, _)| (held.claim.offset, held.claim.range())).collect_cold();
             if !unread.is_empty() {
                 state.ready.retain(|(held, _)| {
                     !Arc::ptr_eq(&held.claim.link, link) || !unread.contains_key(&held.claim.offset)
@@ -305,7 +306,8 @@ impl Worker {
             return;
         }
         let Ok(refused) = link.settle(extensions).refused().await else { return };
-        let (refused, mut state) = (BTreeMap::from_iter(refused), self.state.lock());
+        let refused: BTreeMap<_, _> = refused.into_iter().collect_cold();
+        let mut state = self.state.lock();
         for (index, number) in (0..).zip(numbers) {
             state
                 .taken

@@ -18,6 +18,7 @@ use crate::consumer::plan::MemberPlan;
 use crate::driver::lock::Lock;
 use crate::driver::notify::{Notified, Notify};
 use crate::error::{AdminError, ErrorCode};
+use crate::platform::cold::ColdCollect;
 use crate::platform::{now, random_u64};
 
 /// Applications filter their logs by this name, so it does not follow the path of the module.
@@ -122,8 +123,9 @@ impl Membership {
         let error = match answer {
             Ok(GroupReply::Heard { epoch, heartbeat_ms, partitions }) => {
                 (state.epoch, state.has_joined, state.replaced) = (epoch, true, None);
-                if let Some(partitions) =
-                    partitions.map(BTreeSet::from_iter).filter(|new| *new != state.partitions)
+                if let Some(partitions) = partitions
+                    .map(|all| all.into_iter().collect_cold::<BTreeSet<_>>())
+                    .filter(|new| *new != state.partitions)
                 {
                     self.inbox.with(|queues| queues.revoke_all_but(&partitions, now()));
                     self.inbox.changed.notify_all();

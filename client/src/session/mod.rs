@@ -308,7 +308,7 @@ impl<T> Session<T> {
     /// The connection has ended: returns the requests without a reply, in the order in which they were made.
     pub fn end(&mut self) -> Vec<Lost<T>> {
         let mut left: Vec<_> = std::mem::take(&mut self.pending).into_values().collect();
-        left.sort_by_key(|pending| pending.order);
+        left.sort_unstable_by_key(|pending| pending.order);
         let handed_out = self.handed_out;
         self.subscriptions.clear();
         self.output.clear();

@@ -23,7 +23,7 @@ const IDLE: u8 = 0;
 const RUNNING: u8 = 1;
 const WOKEN: u8 = 2;
 
-/// Decides which thread runs the driver. This is also the driver's waker, so it does not own the driver.
+/// `Turns` is also the driver's waker, so it does not own the driver.
 pub(super) struct Turns {
     state: AtomicU8,
     /// Where a thread of the application waits. Only one does, so that the doorbell reaches it.
