@@ -23,7 +23,7 @@ const SPIN: Duration = Duration::from_micros(100);
 #[derive(Args, Clone, Debug)]
 #[command(
     mut_arg("broker", |arg| arg.alias("servers").help_heading("Target")),
-    mut_arg("connect_timeout", |arg| arg.help("How long to wait for a broker that has just been started").help_heading("Target"))
+    mut_arg("connect_timeout", |arg| arg.help("How long to wait for a broker that has just been started [default: 10s]").help_heading("Target"))
 )]
 pub struct RunArgs {
     #[command(flatten)]
