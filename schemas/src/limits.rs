@@ -43,9 +43,6 @@ pub const MAX_DESCRIPTOR_VALUES: usize = 300_000;
 // `prost` decodes 100 levels, and `prost-reflect` panics if it cannot decode an option that it has encoded.
 const _: () = assert!(MAX_DEPTH + MAX_NAME_DOTS < 100);
 
-/// An invalid JSON Schema of a larger size is refused with its path only. A reason could take much memory.
-pub const MAX_EXPLAINED_BYTES: usize = 64 << 10;
-
 /// The work of one check of compatibility. A step takes about as long as one look-up in a hash table.
 pub const MAX_COMPARISON_STEPS: usize = 4_000_000;
 /// The number of reasons that a check of compatibility returns.

@@ -42,11 +42,10 @@ fn invalid_schemas_are_refused_with_their_reason() {
     for (text, reason) in [
         ("{", "not JSON"),
         ("7", "at /:"),
+        (r#"{"default":1e400}"#, "number out of range"),
+        (&format!(r#"{{{DRAFT_4},"exclusiveMaximum":true}}"#), r#"at /: "maximum" is a required property"#),
         (r#"{"properties":{"a":{"type":"text"}}}"#, "at /properties/a/type:"),
-        (
-            &format!(r#"{{"not":{{"type":[{}1]}}}}"#, "1,".repeat(400_000)),
-            "at /not: the subschema is not valid",
-        ),
+        (&format!(r#"{{"not":{{"title":[{}1]}}}}"#, "1,".repeat(400_000)), r#"1… is not of type "string""#),
         (r#"{"minimum":0,"exclusiveMinimum":true}"#, "at /exclusiveMinimum:"),
         (r#"{"$ref":"https://example.com/a.json"}"#, "neither in the schema nor in a reference"),
         (r#"{"$ref":"Cargo.toml"}"#, "neither in the schema nor in a reference"),

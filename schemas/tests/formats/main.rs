@@ -2,8 +2,12 @@
 
 mod avro;
 mod json_schema;
+mod meta_schemas;
 mod protobuf;
+#[cfg(feature = "compare-jsonschema")]
 mod random_json;
+#[cfg(feature = "compare-jsonschema")]
+mod random_meta_schemas;
 
 use ringlog_schemas::{Kind, Schema, Source};
 

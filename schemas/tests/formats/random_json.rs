@@ -11,7 +11,7 @@ const NAMES: [&str; 3] = ["a", "b", "ab"];
 const PATTERNS: [&str; 3] = ["^a", "b$", "^(?!a)"];
 const TYPES: [&str; 7] = ["null", "boolean", "integer", "number", "string", "array", "object"];
 
-fn pick<T: Copy>(random: &mut Random, items: &[T]) -> T {
+pub fn pick<T: Copy>(random: &mut Random, items: &[T]) -> T {
     items[random.below(items.len())]
 }
 
@@ -90,7 +90,7 @@ fn change(schema: &mut Map<String, Value>, random: &mut Random) {
 }
 
 /// `RINGLOG_SEEDS=from..to` selects other seeds.
-fn seeds() -> std::ops::Range<u64> {
+pub fn seeds() -> std::ops::Range<u64> {
     let Ok(given) = std::env::var("RINGLOG_SEEDS") else { return 0..1_000 };
     let (from, to) = given.split_once("..").expect("RINGLOG_SEEDS is a range like 100..200");
     from.parse().unwrap()..to.parse().unwrap()

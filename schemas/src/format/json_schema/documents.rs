@@ -3,11 +3,10 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use serde_json::Value;
-
-use crate::format::errors::{Invalid, quoted, shortened};
+use super::uri::{join, percent_decoded};
+use crate::format::errors::{Invalid, quoted};
 use crate::format::json::Json;
-use crate::limits::{MAX_EXPLAINED_BYTES, MAX_NAME_BYTES, MAX_PARTS};
+use crate::limits::MAX_PARTS;
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub enum Draft {
@@ -29,41 +28,6 @@ impl Draft {
             "draft/2020-12/schema" => Some(Draft::Of2020),
             _ => None,
         }
-    }
-
-    /// Checks a document against the meta-schema. `text` is the same document.
-    pub fn check(self, mut json: &Json, text: &str) -> Result<(), Invalid> {
-        let document: Value = serde_json::from_str(text)
-            .map_err(|error| Invalid(format!("the schema is not JSON: {error}")))?;
-        let meta = match self {
-            Draft::Four => jsonschema::draft4::meta::validator(),
-            Draft::Six => jsonschema::draft6::meta::validator(),
-            Draft::Seven => jsonschema::draft7::meta::validator(),
-            Draft::Of2019 => jsonschema::draft201909::meta::validator(),
-            Draft::Of2020 => jsonschema::draft202012::meta::validator(),
-        };
-        if meta.is_valid(&document) {
-            return Ok(());
-        }
-        // An error of the crate has a copy of the schema for each level. So only the innermost invalid
-        // subschema is asked for its error.
-        let (mut value, mut path) = (&document, String::new());
-        while let Some((step, inner_json, inner_value)) = subschemas(json).find_map(|(step, inner)| {
-            let invalid = value.pointer(&step).filter(|inner| inner.is_object() && !meta.is_valid(inner));
-            invalid.map(|invalid| (step, inner, invalid))
-        }) {
-            (json, value, path) = (inner_json, inner_value, path + &step);
-        }
-        let error =
-            if json.to_string().len() > MAX_EXPLAINED_BYTES { None } else { meta.validate(value).err() };
-        path.extend(error.iter().map(|error| error.instance_path().as_str()));
-        let reason =
-            error.map_or("the subschema is not valid in its draft".into(), |error| error.to_string());
-        Err(Invalid(format!(
-            "at /{}: {}",
-            shortened(path.trim_start_matches('/'), 300),
-            shortened(&reason, 300)
-        )))
     }
 }
 
@@ -114,7 +78,7 @@ impl<'a> Documents<'a> {
         if self.places.len() > MAX_PARTS {
             return Err(too_many());
         }
-        for (_, inner) in subschemas(json) {
+        for inner in subschemas(json) {
             self.walk(Place { json: inner, ..place.clone() })?;
         }
         Ok(place)
@@ -160,16 +124,13 @@ pub fn too_many() -> Invalid {
     Invalid(format!("the schema has more than {MAX_PARTS} subschemas"))
 }
 
-/// The subschemas under the keywords of all drafts, each with its JSON pointer.
-fn subschemas(schema: &Json) -> impl Iterator<Item = (String, &Json)> {
+/// The subschemas under the keywords of all drafts.
+fn subschemas(schema: &Json) -> impl Iterator<Item = &Json> {
     schema.members().iter().flat_map(|(keyword, value)| match keyword.as_str() {
         "properties" | "patternProperties" | "definitions" | "$defs" | "dependencies"
-        | "dependentSchemas" => {
-            let pointer = |name: &str| format!("/{keyword}/{}", name.replace('~', "~0").replace('/', "~1"));
-            value.members().iter().map(|(name, inner)| (pointer(name), inner)).collect()
-        }
+        | "dependentSchemas" => value.members().iter().map(|(_, inner)| inner).collect(),
         "allOf" | "anyOf" | "oneOf" | "prefixItems" | "items" if matches!(value, Json::Array(_)) => {
-            (0..).zip(value.items()).map(|(index, inner)| (format!("/{keyword}/{index}"), inner)).collect()
+            value.items().iter().collect()
         }
         "items"
         | "additionalItems"
@@ -181,54 +142,7 @@ fn subschemas(schema: &Json) -> impl Iterator<Item = (String, &Json)> {
         | "not"
         | "if"
         | "then"
-        | "else" => {
-            vec![(format!("/{keyword}"), value)]
-        }
+        | "else" => vec![value],
         _ => Vec::new(),
     })
-}
-
-/// Resolves a URI without a fragment against a base, as in section 5.2 of RFC 3986.
-fn join(base: &str, uri: &str) -> Result<String, Invalid> {
-    let has_scheme = uri.split('/').next().is_some_and(|first| first.contains(':'));
-    let host_end =
-        base.find("://").map_or(0, |at| base[at + 3..].find('/').map_or(base.len(), |end| at + 3 + end));
-    let (host, path) = base.split_at(host_end);
-    let joined = if has_scheme {
-        uri.to_owned()
-    } else if uri.is_empty() {
-        base.to_owned()
-    } else {
-        let folder = if uri.starts_with('/') { "" } else { &path[..path.rfind('/').map_or(0, |at| at + 1)] };
-        let mut steps = Vec::new();
-        for step in folder.split('/').chain(uri.split('/')) {
-            match step {
-                "" | "." => {}
-                ".." => _ = steps.pop(),
-                _ => steps.push(step),
-            }
-        }
-        let (start, end) =
-            (if host.is_empty() { "" } else { "/" }, if uri.ends_with('/') { "/" } else { "" });
-        format!("{host}{start}{}{end}", steps.join("/"))
-    };
-    if joined.len() > MAX_NAME_BYTES {
-        return Err(Invalid(format!("the URI {} has more than {MAX_NAME_BYTES} bytes", quoted(&joined))));
-    }
-    Ok(joined)
-}
-
-fn percent_decoded(text: &str) -> String {
-    let mut pieces = text.split('%');
-    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
-    for piece in pieces {
-        match piece
-            .split_at_checked(2)
-            .and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest)))
-        {
-            Some((byte, rest)) => bytes.extend([byte].into_iter().chain(rest.bytes())),
-            None => bytes.extend([b'%'].into_iter().chain(piece.bytes())),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }

@@ -1,9 +1,7 @@
 //! JSON Schema, from draft 4 to 2020-12. A schema without a known `$schema` is draft 7, as in Confluent's
 //! registry.
 //!
-//! The crate `jsonschema` only checks a schema against the meta-schema of its draft. It never compiles a
-//! user's schema, so it follows none of its references.
-//!
+//! - `meta`: checks a schema against the meta-schema of its draft. `uri`: checks and resolves URIs.
 //! - `documents`: finds the target of a `$ref`. `parse`: turns the documents into a [`Graph`].
 //! - `compare`: the claims of a check of compatibility. `values`: what they need for each type of value.
 //! - `writer`: what is known about the values of a writer. `same`: finds equal subschemas.
@@ -12,8 +10,10 @@ mod compare;
 mod decimal;
 mod documents;
 mod graph;
+mod meta;
 mod parse;
 mod same;
+mod uri;
 mod values;
 mod writer;
 

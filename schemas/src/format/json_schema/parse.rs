@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::decimal::Decimal;
 use super::documents::{Documents, Draft, Place, too_many};
 use super::graph::{ANY, ARRAY, Bound, Checks, Constant, Count, Graph, Keyword, Node, OBJECT, TYPE_NAMES};
+use super::meta;
 use crate::format::errors::Invalid;
 use crate::format::json::Json;
 use crate::format::source::Source;
@@ -28,7 +29,7 @@ pub fn parse(text: &str, references: &[Source<'_>]) -> Result<(String, Graph), I
     }
     let root = builder.documents.add("", &schema, draft)?;
     let stored = schema.to_string();
-    draft.check(&schema, &stored)?;
+    meta::check(draft, &stored)?;
     builder.id(root)?;
     let mut nodes = Vec::new();
     while let Some(place) = builder.found.get(nodes.len()).cloned() {
