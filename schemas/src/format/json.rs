@@ -55,12 +55,17 @@ impl Json {
         match self {
             Json::Array(items) => items.iter_mut().for_each(Json::sort),
             Json::Object(members) => {
-                members.sort_by(|one, other| one.0.cmp(&other.0));
+                sort_by_name(members);
                 members.iter_mut().for_each(|(_, value)| value.sort());
             }
             _ => {}
         }
     }
+}
+
+/// Sorts the members of an object, but not those of its values.
+pub fn sort_by_name(members: &mut [(String, Json)]) {
+    members.sort_unstable_by(|one, other| one.0.cmp(&other.0));
 }
 
 impl From<&str> for Json {

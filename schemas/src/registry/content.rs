@@ -95,15 +95,20 @@ impl Content {
     pub fn to_json(&self) -> Value {
         let reference =
             |one: &Reference| json!({ "name": one.name, "subject": *one.subject, "version": one.version });
-        let references = Value::from_iter(self.references.iter().map(reference));
-        let fields = [
-            ("schema", Some(json!(self.text))),
-            ("schemaType", (self.kind != USUAL_KIND).then(|| json!(self.kind))),
-            ("references", (!self.references.is_empty()).then_some(references)),
-            ("metadata", self.metadata.clone()),
-            ("ruleSet", self.rule_set.clone()),
-        ];
-        fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+        let mut fields = json!({ "schema": self.text });
+        if self.kind != USUAL_KIND {
+            fields["schemaType"] = json!(self.kind);
+        }
+        if !self.references.is_empty() {
+            fields["references"] = self.references.iter().map(reference).collect();
+        }
+        if let Some(metadata) = &self.metadata {
+            fields["metadata"] = metadata.clone();
+        }
+        if let Some(rule_set) = &self.rule_set {
+            fields["ruleSet"] = rule_set.clone();
+        }
+        fields
     }
 }
 

@@ -6,7 +6,7 @@
 //!
 //! Tested by `random_requests_keep_the_rules_also_after_compaction` and `each_level_checks_its_versions`.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use serde_json::Value;
@@ -76,7 +76,7 @@ impl Form {
 fn fits(wanted: &Content, stored: &Content) -> bool {
     let has = |wanted: &Option<Value>, stored| wanted.is_none() || wanted == stored;
     wanted.kind == stored.kind
-        && BTreeSet::from_iter(&wanted.references) == BTreeSet::from_iter(&stored.references)
+        && HashSet::<&Reference>::from_iter(&wanted.references) == HashSet::from_iter(&stored.references)
         && has(&wanted.metadata, &stored.metadata)
         && has(&wanted.rule_set, &stored.rule_set)
 }
@@ -190,7 +190,7 @@ impl State {
         let (schema, _) = self.parse(&content)?;
         content.text = form.of(&schema);
         if form == Form::Normalized {
-            content.references.sort();
+            content.references.sort_unstable();
         }
         Ok(Checked { content, schema })
     }

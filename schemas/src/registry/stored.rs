@@ -115,7 +115,7 @@ impl Version {
         let content = Content::take_from(&mut fields).ok()?;
         let [id, deleted, ..] = ["id", "deleted", "subject", "version"].map(|name| fields.remove(name));
         // An emptied map keeps its memory.
-        let other = fields.into_iter().collect();
+        let other = if fields.is_empty() { Fields::new() } else { fields };
         let is_deleted = deleted == Some(json!(true));
         Some(Version { is_deleted, other, bytes, ..Version::new(place, id_in(&id?)?, content) })
     }

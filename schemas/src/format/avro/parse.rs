@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::{Field, Id, Name, Type, Types, split};
 use crate::format::errors::{Invalid, quoted};
-use crate::format::json::Json;
+use crate::format::json::{Json, sort_by_name};
 use crate::format::source::Source;
 use crate::limits::{MAX_ALIASES, MAX_NAME_BYTES, MAX_PARTS};
 
@@ -44,11 +44,13 @@ fn normalize(schema: &mut Json, is_field: bool) {
             let is_custom = |name: &str| !known.contains(&name);
             let start = members.iter().position(|(name, _)| is_custom(name)).unwrap_or_default();
             let count = members.iter().filter(|(name, _)| is_custom(name)).count();
-            members[start..start + count].sort_by(|one, other| one.0.cmp(&other.0));
+            sort_by_name(&mut members[start..start + count]);
             for (name, value) in members {
                 match (name.as_str(), value) {
                     (name, value) if is_custom(name) || name == "default" => value.sort(),
-                    ("aliases", Json::Array(names)) => names.sort_by(|a, b| a.as_str().cmp(&b.as_str())),
+                    ("aliases", Json::Array(names)) => {
+                        names.sort_unstable_by(|a, b| a.as_str().cmp(&b.as_str()))
+                    }
                     (name, value) => normalize(value, name == "fields"),
                 }
             }

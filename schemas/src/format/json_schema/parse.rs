@@ -212,15 +212,6 @@ fn checks(place: &Place<'_>) -> Checks {
             }));
         }
     }
-    let mut constants = get("enum").map(|list| list.items().iter().map(constant).collect::<BTreeSet<_>>());
-    if let Some(only) = get("const").map(constant) {
-        constants = Some(
-            [only]
-                .into_iter()
-                .filter(|only| constants.as_ref().is_none_or(|all| all.contains(only)))
-                .collect(),
-        );
-    }
     let is_named = |list: &Json, name: &str| {
         list.as_str() == Some(name) || list.items().iter().any(|item| item.as_str() == Some(name))
     };
@@ -229,13 +220,15 @@ fn checks(place: &Place<'_>) -> Checks {
     };
     let dependencies =
         get("dependentRequired").or(get("dependencies")).map(Json::members).unwrap_or_default();
+    let mut dependent_required = BTreeMap::new();
+    dependent_required.extend(dependencies.iter().map(|(name, list)| (name.clone(), names(list))));
     Checks {
         forbidden_types: if *place.json == Json::Bool(false) {
             ANY
         } else {
             ANY & !get("type").map_or(ANY, allowed)
         },
-        constants,
+        constants: constants(place),
         bounds,
         multiple_of: number("multipleOf").map(Decimal::of),
         length: count("minLength", "maxLength"),
@@ -245,9 +238,23 @@ fn checks(place: &Place<'_>) -> Checks {
         contained: Count { min: whole("minContains").unwrap_or(1), max: whole("maxContains") },
         properties: count("minProperties", "maxProperties"),
         required: get("required").map(names).unwrap_or_default(),
-        dependent_required: dependencies.iter().map(|(name, list)| (name.clone(), names(list))).collect(),
+        dependent_required,
         is_dynamic: get("$dynamicRef").or(get("$recursiveRef")).is_some(),
     }
+}
+
+/// The values that both `enum` and `const` allow, if there is one of these keywords.
+fn constants(place: &Place<'_>) -> Option<BTreeSet<Constant>> {
+    let mut allowed = BTreeSet::new();
+    match (keyword(place, "enum"), keyword(place, "const").map(constant)) {
+        (None, None) => return None,
+        (None, Some(only)) => _ = allowed.insert(only),
+        (Some(list), only) => {
+            let listed = list.items().iter().map(constant);
+            allowed.extend(listed.filter(|value| only.as_ref().is_none_or(|only| only == value)));
+        }
+    }
+    Some(allowed)
 }
 
 fn constant(json: &Json) -> Constant {

@@ -167,7 +167,9 @@ impl<'a> Judge<'a, '_> {
         let (reader, writer) = (self.reader, self.writer);
         let declared =
             writer.parts.iter().chain([&reader]).flat_map(|object| object.children(Keyword::Properties));
-        for name in declared.map(|(name, _)| name).collect::<BTreeSet<&str>>() {
+        let mut names = BTreeSet::new();
+        names.extend(declared.map(|(name, _)| name));
+        for name in names {
             let applied = self.patterns.schemas_of(reader, name, self.budget)?;
             for read in applied.certain.into_iter().chain(applied.possible) {
                 let written = writer.property(name, self.patterns, self.budget)?;

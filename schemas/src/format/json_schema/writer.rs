@@ -38,7 +38,7 @@ impl<'a> Writer<'a> {
                 parts.push(part);
             }
         }
-        parts.sort_by_key(|part| part.id);
+        parts.sort_unstable_by_key(|part| part.id);
         Ok(Writer { parts, chosen: Vec::new(), types, only: None })
     }
 
@@ -103,7 +103,9 @@ impl<'a> Writer<'a> {
     }
 
     pub fn required(&self) -> BTreeSet<&'a str> {
-        self.checks().flat_map(|checks| &checks.required).map(String::as_str).collect()
+        let mut names = BTreeSet::new();
+        names.extend(self.checks().flat_map(|checks| &checks.required).map(String::as_str));
+        names
     }
 
     /// The values of a property.

@@ -167,7 +167,7 @@ impl<'a> Printer<'a> {
     }
 
     fn message(&mut self, head: &str, message: Part<'a>, name: String) -> Result<(), Invalid> {
-        let fields = self.by_number(message.parts("field"));
+        let fields = self.sorted_by("number", message.parts("field"));
         let members = [fields.clone(), message.parts("extension")].concat();
         let mut scope = Scope::new(name, message.parts("nested_type"), &members)?;
         self.open(head)?;
@@ -261,7 +261,7 @@ impl<'a> Printer<'a> {
         self.reserved(declared, 0, i32::MAX)?;
         // The first value is the default, so it keeps its place.
         let mut values = declared.parts("value");
-        let rest = self.by_number(values.split_off(values.len().min(1)));
+        let rest = self.sorted_by("number", values.split_off(values.len().min(1)));
         for value in values.into_iter().chain(rest) {
             let options = brackets(assignments(value, &self.names, scope));
             self.line(&format!(
@@ -312,10 +312,7 @@ impl<'a> Printer<'a> {
     }
 
     /// `past_end` is 1 in a message, where the end of a range is not part of it, and 0 in an enum.
-    fn ranges(&self, mut ranges: Vec<Part<'a>>, past_end: i32, max: i32) -> Vec<(String, Part<'a>)> {
-        if self.form == Form::Normalized {
-            ranges.sort_by_key(|range| range.number("start"));
-        }
+    fn ranges(&self, ranges: Vec<Part<'a>>, past_end: i32, max: i32) -> Vec<(String, Part<'a>)> {
         let text = |range: Part<'_>| {
             let first = range.number("start").unwrap_or_default();
             match range.number("end").unwrap_or_default().saturating_sub(past_end) {
@@ -324,14 +321,15 @@ impl<'a> Printer<'a> {
                 last => format!("{first} to {last}"),
             }
         };
-        ranges.into_iter().map(|range| (text(range), range)).collect()
+        self.sorted_by("start", ranges).into_iter().map(|range| (text(range), range)).collect()
     }
 
-    fn by_number(&self, mut members: Vec<Part<'a>>) -> Vec<Part<'a>> {
+    /// In the normalized form, sorts parts by a field with a number.
+    fn sorted_by(&self, field: &str, mut parts: Vec<Part<'a>>) -> Vec<Part<'a>> {
         if self.form == Form::Normalized {
-            members.sort_by_key(|member| member.number("number"));
+            parts.sort_by_key(|part| part.number(field));
         }
-        members
+        parts
     }
 
     fn field_type(&self, field: Part<'a>, scope: &str) -> String {
