@@ -116,7 +116,8 @@ pub fn compact(text: &str) -> Result<String, String> {
     // `serde_json` skips an ignored value without recursion.
     serde_json::from_str::<serde::de::IgnoredAny>(text).map_err(|error| format!("is not JSON: {error}"))?;
     let mut compact = String::with_capacity(text.len());
-    let (mut rest, mut depth) = (text, 0);
+    let mut rest = text;
+    let mut depth = 0;
     while let Some(&first) = rest.as_bytes().first() {
         let (token, after) = rest.split_at(if first == b'"' { string_bytes(rest) } else { 1 });
         rest = after;
@@ -180,7 +181,8 @@ impl Reader<'_> {
 
     /// If a name occurs twice, the last value counts, as in the parsers of the clients.
     fn object(&mut self) -> serde_json::Result<Json> {
-        let (mut members, mut places) = (Vec::new(), HashMap::new());
+        let mut members = Vec::new();
+        let mut places = HashMap::new();
         while !self.skip('}') {
             let name = self.string()?;
             self.skip(':');

@@ -59,7 +59,8 @@ pub(super) type Place = (Arc<str>, i32);
 
 impl Reference {
     fn from_json(value: &Value) -> Option<Reference> {
-        let (name, subject) = (value["name"].as_str()?.to_owned(), value["subject"].as_str()?.into());
+        let name = value["name"].as_str()?.to_owned();
+        let subject = value["subject"].as_str()?.into();
         Some(Reference { name, subject, version: value["version"].as_i64()?.try_into().ok()? })
     }
 
@@ -115,8 +116,16 @@ impl Content {
 impl Version {
     /// One that is not stored yet.
     pub(super) fn new((subject, number): Place, id: u32, content: Content) -> Version {
-        let (is_deleted, other, bytes, forms) = Default::default();
-        Version { subject, number, id, content, is_deleted, other, bytes, forms }
+        Version {
+            subject,
+            number,
+            id,
+            content,
+            is_deleted: false,
+            other: Map::new(),
+            bytes: 0,
+            forms: OnceLock::new(),
+        }
     }
 
     pub(super) fn place(&self) -> Place {

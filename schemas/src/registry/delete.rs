@@ -66,9 +66,10 @@ impl State {
             })?;
         }
         let value = json!({ "subject": subject, "version": last.number });
-        let records = match permanent {
-            true => self.remove_all(subject, &versions),
-            false => vec![Key::DeleteSubject(subject.into()).with(&value)],
+        let records = if permanent {
+            self.remove_all(subject, &versions)
+        } else {
+            vec![Key::DeleteSubject(subject.into()).with(&value)]
         };
         let answer = versions.iter().map(|version| version.number).collect();
         Ok(Plan { records, cleanup: self.unset_all(subject), answer })
@@ -89,13 +90,13 @@ impl State {
     fn check_unused(&self, version: &Version, counts: impl Fn(&Version) -> bool) -> Result<(), Refusal> {
         let referrers = self.referrers(version).filter(|referrer| counts(referrer));
         let ids = Vec::from_iter(referrers.take(NAMED_REFERRERS).map(|referrer| referrer.id));
-        match ids.is_empty() {
-            true => Ok(()),
-            false => Err(Code::REFERENCED.because(format!(
-                "the schemas with the ids {ids:?} refer to version {} of subject '{}'; delete them first",
-                version.number, version.subject
-            ))),
+        if ids.is_empty() {
+            return Ok(());
         }
+        Err(Code::REFERENCED.because(format!(
+            "the schemas with the ids {ids:?} refer to version {} of subject '{}'; delete them first",
+            version.number, version.subject
+        )))
     }
 
     /// The records of a hard delete. The state is valid after each of them.

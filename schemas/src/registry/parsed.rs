@@ -31,7 +31,9 @@ impl State {
             return Ok(Arc::clone(schema));
         }
         let (schema, bytes) = self.parse(&version.content)?;
-        let (schema, bytes, mut known) = (Arc::new(schema), bytes + PARSED_OVERHEAD_BYTES, known());
+        let schema = Arc::new(schema);
+        let bytes = bytes + PARSED_OVERHEAD_BYTES;
+        let mut known = known();
         if known.bytes + bytes > MAX_PARSED_BYTES {
             *known = Parsed::default();
         }

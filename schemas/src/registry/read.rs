@@ -91,7 +91,8 @@ impl State {
     /// The subjects of these versions, and of all that refer to them, directly or not. A reader of any of
     /// them needs these versions to decode its records.
     pub fn dependents<'a>(&'a self, versions: impl IntoIterator<Item = &'a Arc<Version>>) -> Vec<Arc<str>> {
-        let (mut waiting, mut seen) = (Vec::from_iter(versions), BTreeSet::new());
+        let mut waiting = Vec::from_iter(versions);
+        let mut seen = BTreeSet::new();
         while let Some(version) = waiting.pop() {
             if seen.insert(version.place()) {
                 waiting.extend(self.referrers(version));

@@ -155,7 +155,8 @@ impl State {
         with: Option<Pick>,
         proposal: &Proposal,
     ) -> Result<Vec<String>, Refusal> {
-        let (schema, level) = (self.check(proposal, Form::Parsed)?.schema, self.level(Some(subject)));
+        let schema = self.check(proposal, Form::Parsed)?.schema;
+        let level = self.level(Some(subject));
         Ok(match with {
             Some(pick @ Pick::Number(_)) => {
                 let version = self.version(subject, pick, false);

@@ -123,7 +123,8 @@ impl State {
     /// Changes the fields that the request has. The answer repeats them.
     pub fn set_config(&self, subject: Option<&str>, request: &Fields) -> Result<Plan<Fields>, Refusal> {
         self.check_writable(subject)?;
-        let (key, mut answer) = (config_key(subject), Fields::new());
+        let key = config_key(subject);
+        let mut answer = Fields::new();
         let mut value = Value::from(self.settings.get(&key).cloned().unwrap_or_default());
         for (name, field) in request.iter().filter(|(_, field)| !field.is_null() && *field != "") {
             let (name, stored, field) = match name.as_str() {
@@ -210,7 +211,8 @@ impl State {
     /// The record for a setting, unless it has this value already.
     fn store(&self, key: &Key, subject: Option<&str>, value: &Value) -> Result<Option<Record>, Refusal> {
         subject.map_or(Ok(()), |subject| self.check_name(subject))?;
-        let (before, record) = (self.settings.get(key), key.with(value));
+        let before = self.settings.get(key);
+        let record = key.with(value);
         if record.value.as_ref().is_some_and(|value| value.len() > MAX_CONFIG_BYTES) {
             return Err(
                 Code::TOO_LARGE.because(format!("a configuration has at most {MAX_CONFIG_BYTES} bytes"))

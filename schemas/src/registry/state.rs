@@ -60,10 +60,11 @@ impl<T: Ord + Clone> Index<T> {
     }
 
     fn set(&mut self, value: T, place: Place, is_there: bool) {
-        match is_there {
-            true => self.0.insert((value, place)),
-            false => self.0.remove(&(value, place)),
-        };
+        if is_there {
+            self.0.insert((value, place));
+        } else {
+            self.0.remove(&(value, place));
+        }
     }
 }
 

@@ -19,7 +19,8 @@ fn needs(
     (reader_id, writer_id): Claim,
     budget: &mut Budget,
 ) -> Result<Vec<Need<Claim>>, TooComplex> {
-    let (reader, writer) = (&readers.all[reader_id], &writers.all[writer_id]);
+    let reader = &readers.all[reader_id];
+    let writer = &writers.all[writer_id];
     let here = |claim| Need::Also(String::new(), claim);
     let need = match (reader, writer) {
         (_, Type::Union(branches)) => return Ok(branches.iter().map(|&id| here((reader_id, id))).collect()),
@@ -42,7 +43,8 @@ fn needs(
         _ if !matches(reader, writer) => {
             let hint =
                 if reader.keyword() == writer.keyword() { "; an alias can give the old name" } else { "" };
-            let (reader, writer) = (reader.describe(), writer.describe());
+            let reader = reader.describe();
+            let writer = writer.describe();
             Need::Never(format!("the reader's {reader} cannot read the writer's {writer}{hint}"))
         }
         (Type::Array(reader), Type::Array(writer)) => Need::Also("items".into(), (*reader, *writer)),

@@ -134,7 +134,9 @@ impl Parser {
     }
 
     fn union(&mut self, branches: &[Json], space: &str) -> Result<(Id, Json), Invalid> {
-        let (mut ids, mut stored, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
+        let mut ids = Vec::new();
+        let mut stored = Vec::new();
+        let mut seen = HashSet::new();
         for branch in branches {
             self.count()?;
             let (id, form) = self.schema(branch, space)?;
@@ -209,7 +211,9 @@ impl Parser {
         let Some(Json::Array(declared)) = schema.get("fields") else {
             return Err(Invalid(format!("{owner} needs an array as \"fields\"")));
         };
-        let (mut fields, mut forms, mut places) = (Vec::new(), Vec::new(), HashMap::new());
+        let mut fields = Vec::new();
+        let mut forms = Vec::new();
+        let mut places = HashMap::new();
         for field in declared {
             let (field, form) = self.field(field, owner, split(&name.full).0)?;
             if places.insert(field.name.clone(), fields.len()).is_some() {
@@ -271,7 +275,8 @@ impl Parser {
 fn enumeration(name: Name, schema: &Json, owner: &str, stored: &mut Members) -> Result<Type, Invalid> {
     let no_symbols = || Invalid(format!("{owner} needs an array of strings as \"symbols\""));
     let Some(list @ Json::Array(declared)) = schema.get("symbols") else { return Err(no_symbols()) };
-    let (mut symbols, mut seen) = (Vec::new(), HashSet::new());
+    let mut symbols = Vec::new();
+    let mut seen = HashSet::new();
     for symbol in declared {
         let symbol = identifier(symbol.as_str().ok_or_else(no_symbols)?)?;
         if !seen.insert(symbol) {

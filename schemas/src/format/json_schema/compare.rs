@@ -17,7 +17,8 @@ pub fn cannot_read(reader: &Graph, writer: &Graph) -> Vec<String> {
     if reader.dynamic_scope.is_some() && reader.dynamic_scope == writer.dynamic_scope {
         return Vec::new();
     }
-    let (mut same, mut patterns) = (Same::default(), Patterns::default());
+    let mut same = Same::default();
+    let mut patterns = Patterns::default();
     let [reader, writer] = [reader, writer].map(|graph| At { graph, id: 0 });
     // The first claim stands for the roots, because already their parts need a budget.
     proof::failures(None, |claim: &Option<Claim<'_>>, budget| {
@@ -74,7 +75,8 @@ impl<'a> Judge<'a, '_> {
     }
 
     fn claim(&mut self) -> Result<(), TooComplex> {
-        let (reader, writer) = (self.reader, self.writer);
+        let reader = self.reader;
+        let writer = self.writer;
         self.budget.spend(reader.node().steps + writer.steps())?;
         let constants = writer.constants(self.budget)?;
         let types = constants
@@ -129,7 +131,8 @@ impl<'a> Judge<'a, '_> {
 
     /// The keywords whose subschemas apply to the value itself.
     fn in_place(&mut self, types: Types) -> Result<(), TooComplex> {
-        let (reader, writer) = (self.reader, self.writer);
+        let reader = self.reader;
+        let writer = self.writer;
         for (_, part) in reader.children(Keyword::All) {
             self.also("", part, writer.clone())?;
         }

@@ -52,7 +52,8 @@ impl Decimal {
         else {
             return false;
         };
-        let (factor, zeros) = (u128::from(factor), self.unit() - divisor.unit());
+        let factor = u128::from(factor);
+        let zeros = self.unit() - divisor.unit();
         // A divisor of 64 bits has at most 64 factors 2 or 5, so further zeros change nothing.
         zeros >= 0 && (0..zeros.min(64)).fold(number % factor, |rest, _| rest * 10 % factor) == 0
     }
@@ -78,7 +79,8 @@ impl PartialOrd for Decimal {
 
 impl fmt::Display for Decimal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (sign, digits) = (if self.is_negative { "-" } else { "" }, &self.digits);
+        let sign = if self.is_negative { "-" } else { "" };
+        let digits = &self.digits;
         let zeros = |count: i64| "0".repeat(count.unsigned_abs() as usize);
         match self.exponent {
             _ if digits.is_empty() => out.write_str("0"),

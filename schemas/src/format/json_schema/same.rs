@@ -42,7 +42,8 @@ impl<'a> Same<'a> {
 /// Whether two subschemas have the same checks, and children at the same keys.
 fn look_alike(one: At<'_>, other: At<'_>, budget: &mut Budget) -> Result<bool, TooComplex> {
     let constant_count = |at: At<'_>| at.checks().constants.as_ref().map(|constants| constants.len());
-    let (one_node, other_node) = (one.node(), other.node());
+    let one_node = one.node();
+    let other_node = other.node();
     if one_node.steps != other_node.steps || constant_count(one) != constant_count(other) {
         return Ok(false);
     }

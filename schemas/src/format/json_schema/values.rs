@@ -83,7 +83,8 @@ impl<'a> Judge<'a, '_> {
     }
 
     fn numbers(&mut self, types: Types) -> Result<(), TooComplex> {
-        let (checks, writer) = (self.reader.checks(), self.writer);
+        let checks = self.reader.checks();
+        let writer = self.writer;
         self.budget.spend(self.reader.node().steps * writer.parts.len())?;
         for bound in &checks.bounds {
             let mut written = writer.checks().flat_map(|checks| &checks.bounds);
@@ -118,7 +119,8 @@ impl<'a> Judge<'a, '_> {
     }
 
     fn arrays(&mut self) -> Result<(), TooComplex> {
-        let (reader, writer) = (self.reader, self.writer);
+        let reader = self.reader;
+        let writer = self.writer;
         let item = |array: At<'a>, key: &str| {
             array.child(Keyword::FirstItems, key).or(array.child(Keyword::OtherItems, ""))
         };
@@ -164,7 +166,8 @@ impl<'a> Judge<'a, '_> {
 
     /// The properties that the reader or the writer names.
     fn properties(&mut self) -> Result<(), TooComplex> {
-        let (reader, writer) = (self.reader, self.writer);
+        let reader = self.reader;
+        let writer = self.writer;
         let declared =
             writer.parts.iter().chain([&reader]).flat_map(|object| object.children(Keyword::Properties));
         let mut names = BTreeSet::new();
@@ -192,7 +195,8 @@ impl<'a> Judge<'a, '_> {
 
     /// The properties that neither side names.
     fn other_properties(&mut self) -> Result<(), TooComplex> {
-        let (reader, writer) = (self.reader, self.writer);
+        let reader = self.reader;
+        let writer = self.writer;
         let additional = |object: &At<'a>| object.child(Keyword::AdditionalProperties, "");
         // Of several parts with patterns, only the first narrows the writer.
         let (with_patterns, plain): (Vec<At<'a>>, Vec<At<'a>>) =
@@ -224,7 +228,8 @@ impl<'a> Judge<'a, '_> {
 
     /// The keywords that say which and how many properties an object has.
     fn presence(&mut self) -> Result<(), TooComplex> {
-        let (reader, writer) = (self.reader, self.writer);
+        let reader = self.reader;
+        let writer = self.writer;
         let required = writer.required();
         for name in reader.checks().required.iter().filter(|name| !required.contains(name.as_str())) {
             self.never(format!("the reader requires the property {}, and the writer does not", quoted(name)));

@@ -29,7 +29,9 @@ pub struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     pub fn of(mut open: Vec<At<'a>>, budget: &mut Budget) -> Result<Writer<'a>, TooComplex> {
-        let (mut parts, mut seen, mut types) = (Vec::new(), HashSet::new(), ANY);
+        let mut parts = Vec::new();
+        let mut seen = HashSet::new();
+        let mut types = ANY;
         while let Some(part) = open.pop() {
             budget.spend(1)?;
             if seen.insert(part) {

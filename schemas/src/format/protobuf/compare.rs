@@ -26,7 +26,8 @@ type Needs = Vec<Need<Claim>>;
 pub fn cannot_read(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<String> {
     proof::failures(Claim::File, |claim, budget| match claim {
         Claim::File if reader.package_name() != writer.package_name() => {
-            let (reader, writer) = (quoted(reader.package_name()), quoted(writer.package_name()));
+            let reader = quoted(reader.package_name());
+            let writer = quoted(writer.package_name());
             Ok(vec![Need::Never(format!("the reader's package is {reader}, and the writer's is {writer}"))])
         }
         Claim::File => namesakes(reader.messages(), writer.messages(), budget),
@@ -114,7 +115,8 @@ fn exclusive(read: &OneofDescriptor, writer: &MessageDescriptor) -> Option<Need<
 }
 
 fn field(reader: &FieldDescriptor, writer: &FieldDescriptor) -> Option<Need<Claim>> {
-    let (read, written) = (reader.kind(), writer.kind());
+    let read = reader.kind();
+    let written = writer.kind();
     let is_alike = reader.is_map() == writer.is_map() && reader.is_group() == writer.is_group();
     match (&read, &written) {
         (Kind::Message(read), Kind::Message(written))

@@ -41,7 +41,8 @@ pub fn decode(file: &FileDescriptor, payload: &[u8]) -> Result<String, Undecodab
 
 /// Checks the depth of a message and the number of its values, before `prost-reflect` decodes it.
 pub fn check_size(message: &MessageDescriptor, bytes: &[u8], limit: usize) -> Result<(), Undecodable> {
-    let (mut open, mut values) = (vec![(Some(message.clone()), bytes, 0, 1)], 0);
+    let mut open = vec![(Some(message.clone()), bytes, 0, 1)];
+    let mut values = 0;
     while let Some((message, bytes, depth, weight)) = open.pop() {
         // The file is one level above its messages, and a field with its options is two below.
         if depth > MAX_DEPTH + 2 {
@@ -174,7 +175,8 @@ impl Decoder {
         message: &MessageDescriptor,
         pieces: &[Wire<'a>],
     ) -> Result<Values<'a>, Undecodable> {
-        let (mut values, mut chosen) = (Values::new(), HashMap::new());
+        let mut values = Values::new();
+        let mut chosen = HashMap::new();
         for piece in pieces {
             let (Wire::Sized(bytes) | Wire::Group(bytes)) = piece else {
                 return Err(Undecodable(format!(
@@ -239,8 +241,10 @@ impl Decoder {
     }
 
     fn map(&mut self, entry: &MessageDescriptor, entries: &[Wire<'_>]) -> Result<(), Undecodable> {
-        let (key, value) = (entry.map_entry_key_field(), entry.map_entry_value_field());
-        let (mut members, mut seen) = (Vec::new(), HashSet::new());
+        let key = entry.map_entry_key_field();
+        let value = entry.map_entry_value_field();
+        let mut members = Vec::new();
+        let mut seen = HashSet::new();
         // Of the entries with one key, the last one counts.
         for &wire in entries.iter().rev() {
             let mut values = self.values(entry, &[wire])?;

@@ -87,7 +87,9 @@ impl Linker<'_> {
 
     fn add(&mut self, path: &str, mut file: FileDescriptorProto) -> Result<(), Invalid> {
         self.open.push(path.to_owned());
-        let (mut direct, mut visible, mut exports) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut direct = BTreeSet::new();
+        let mut visible = BTreeSet::new();
+        let mut exports = BTreeSet::new();
         for (index, import) in (0..).zip(&file.dependency) {
             if !direct.insert(import.clone()) {
                 return Err(Invalid(format!("{} is imported twice", quoted(import))));

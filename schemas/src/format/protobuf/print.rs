@@ -108,7 +108,8 @@ impl<'a> Printer<'a> {
         self.gap();
         let indexes =
             |field| file.values(field).iter().filter_map(|index| index.as_i32()).collect::<HashSet<i32>>();
-        let (public, weak) = (indexes("public_dependency"), indexes("weak_dependency"));
+        let public = indexes("public_dependency");
+        let weak = indexes("weak_dependency");
         let imports = (0..).zip(file.values("dependency")).map(|(index, path)| {
             let word = if public.contains(&index) {
                 "public "
@@ -216,7 +217,8 @@ impl<'a> Printer<'a> {
     }
 
     fn field(&mut self, field: Part<'a>, scope: &mut Scope<'a>, is_in_oneof: bool) -> Result<(), Invalid> {
-        let (name, number) = (field.name("name"), field.number("number").unwrap_or_default());
+        let name = field.name("name");
+        let number = field.number("number").unwrap_or_default();
         let label = match field.number("label").and_then(|label| Label::try_from(label).ok()) {
             _ if is_in_oneof => "",
             Some(Label::Repeated) => "repeated ",
@@ -243,7 +245,8 @@ impl<'a> Printer<'a> {
         match &implied.parts("field")[..] {
             &[key, value] if kind(field) != Some(Type::Group) => {
                 let inner = scope.inner(implied);
-                let (key, value) = (self.field_type(key, &inner), self.field_type(value, &inner));
+                let key = self.field_type(key, &inner);
+                let value = self.field_type(value, &inner);
                 self.line(&format!("map<{key}, {value}> {name} {rest};"))
             }
             _ => self.message(

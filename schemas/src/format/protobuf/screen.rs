@@ -28,7 +28,8 @@ impl Screen {
     /// disagree with this check on which brackets count.
     pub fn text(&mut self, text: &str) -> Result<String, Invalid> {
         let mut plain = String::with_capacity(text.len());
-        let (mut rest, mut closers) = (text.trim_start_matches('\u{feff}'), Vec::new());
+        let mut rest = text.trim_start_matches('\u{feff}');
+        let mut closers = Vec::new();
         let mut clause = Clause::default();
         while let Some(first) = rest.chars().next() {
             let at = |reason: &str| Invalid(format!("line {}: {reason}", 1 + plain.matches('\n').count()));
@@ -191,7 +192,8 @@ fn token_bytes(rest: &str, first: char) -> Result<usize, &'static str> {
 /// Writes a string with ASCII only. Without optimization, the lexer of `protox` takes a stack frame for each
 /// other byte.
 fn escaped(token: &str) -> Result<String, &'static str> {
-    let (mut ascii, mut is_escaped) = (String::new(), false);
+    let mut ascii = String::new();
+    let mut is_escaped = false;
     for byte in token.bytes() {
         match byte {
             ..0x80 => ascii.push(char::from(byte)),
