@@ -35,7 +35,7 @@ impl Line {
         self.check_size()
     }
 
-    /// Counts a field that is not shown like a short one that is, so that its time has a bound too.
+    /// Counts a hidden field as a short visible one, so that the time for hidden fields is bounded too.
     pub fn skip(&mut self) -> Result<(), Undecodable> {
         self.skipped += 8;
         self.check_size()
@@ -76,7 +76,7 @@ impl Line {
         self.value(format_args!("\"{}\"", Base64Display::new(bytes, &BASE64_STANDARD)))
     }
 
-    /// Adds the shortest digits that give this number again. What JSON has no number for becomes a string.
+    /// Adds the shortest digits that give this number again. NaN and infinity become strings.
     pub fn float(&mut self, number: impl Into<f64> + fmt::Debug + Copy) -> Result<(), Undecodable> {
         match number.into() {
             f64::INFINITY => self.string("Infinity"),

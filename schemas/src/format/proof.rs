@@ -1,7 +1,7 @@
 //! The search that all checks of compatibility share.
 //!
 //! A *claim* says that a part of the reader can read a part of the writer. A format lists what each claim
-//! *needs*: mostly other claims. Schemas can be recursive, so claims can need each other in a circle. A claim
+//! *needs*: mostly other claims. Schemas can be recursive, so claims can need each other in a cycle. A claim
 //! holds unless a failure can be derived for it.
 //!
 //! The search looks at each claim once and uses no recursion. So a long chain of types needs no stack, and a
@@ -13,7 +13,7 @@ use std::hash::Hash;
 use super::errors::shortened;
 use crate::limits::{MAX_COMPARISON_STEPS, MAX_REASONS};
 
-/// What the search itself spends on a need, and on each claim in it.
+/// The steps that the search itself spends on a need, and on each claim in it.
 const STEPS_PER_NEED: usize = 4;
 /// The steps of a path that a reason shows.
 const MAX_PATH_STEPS: usize = 16;
@@ -41,7 +41,7 @@ impl Budget {
     }
 }
 
-/// A need, with numbers for its claims. It fails when none of them is left.
+/// A need, with the indexes of its claims. The need fails when all these claims have failed.
 struct Condition {
     owner: usize,
     claims: Vec<usize>,

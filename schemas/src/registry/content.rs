@@ -10,47 +10,47 @@ const USUAL_KIND: &str = "AVRO";
 /// A version of another subject that a schema uses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Reference {
-    /// What the schema calls it: the name of a type, the path of an import, or a `$ref`.
+    /// The name that the schema uses: that of a type, the path of an import, or a `$ref`.
     pub name: String,
-    /// The subject that has it.
+    /// The subject of the referenced version.
     pub subject: Arc<str>,
-    /// In a request, -1 means the latest one.
+    /// The number of the referenced version. In a request, -1 means the latest.
     pub version: i32,
 }
 
-/// All that an id stands for.
+/// The schema that an id identifies, with its references, metadata and rules.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Content {
     /// `AVRO`, `PROTOBUF` or `JSON`. Another registry may have stored further kinds.
     pub kind: String,
-    /// The schema itself.
+    /// The text of the schema.
     pub text: String,
-    /// The versions that it uses directly.
+    /// The versions that the schema uses directly.
     pub references: Vec<Reference>,
-    /// Stored and returned.
+    /// The metadata, which the registry only stores and returns.
     pub metadata: Option<Value>,
-    /// Stored and returned. Only clients run rules.
+    /// The rules, which the registry only stores and returns. Clients run them.
     pub rule_set: Option<Value>,
 }
 
 /// A version of a subject.
 #[derive(Clone, Debug)]
 pub struct Version {
-    /// The name of its subject.
+    /// The name of the subject.
     pub subject: Arc<str>,
-    /// From 1 on.
+    /// The number in the subject, from 1 on.
     pub number: i32,
-    /// What records name in their header.
+    /// The schema id, which records have in their header.
     pub id: u32,
-    /// Its schema.
+    /// The schema of this version.
     pub content: Content,
-    /// It is soft-deleted: lists leave it out, and its id still resolves.
+    /// Whether the version is soft-deleted: lists leave it out, and its id still resolves.
     pub is_deleted: bool,
-    /// The fields of its record that this registry does not know.
+    /// The fields of the stored record that this registry does not know.
     pub(super) other: Map<String, Value>,
-    /// The length of its record.
+    /// The length of the stored record.
     pub(super) bytes: usize,
-    /// Hashes of its parsed and its normalized text, so that a search parses it only once.
+    /// Hashes of the parsed and the normalized text, so that a search parses the schema only once.
     pub(super) forms: OnceLock<[u64; 2]>,
 }
 
@@ -70,7 +70,7 @@ impl Reference {
 }
 
 impl Content {
-    /// Removes its fields from a JSON object. A field with `null` counts as missing.
+    /// Takes the fields of a schema out of a JSON object. A field with `null` counts as missing.
     pub(super) fn take_from(fields: &mut Map<String, Value>) -> Result<Content, &'static str> {
         let mut take = |name| fields.remove(name).filter(|value| !value.is_null());
         let Some(Value::String(text)) = take("schema") else {
@@ -92,7 +92,7 @@ impl Content {
         Ok(Content { kind, text, references, metadata, rule_set })
     }
 
-    /// The JSON object with its fields. Those with a default value are left out.
+    /// The content as a JSON object. Fields with a default value are left out.
     pub fn to_json(&self) -> Value {
         let reference =
             |one: &Reference| json!({ "name": one.name, "subject": *one.subject, "version": one.version });
@@ -114,7 +114,7 @@ impl Content {
 }
 
 impl Version {
-    /// One that is not stored yet.
+    /// A version that is not stored yet.
     pub(super) fn new((subject, number): Place, id: u32, content: Content) -> Version {
         Version {
             subject,

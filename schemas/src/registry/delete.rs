@@ -17,7 +17,7 @@ use super::settings::Mode;
 use super::state::State;
 use super::stored::{Fields, Key, LAST_ID, PLACEHOLDER, Plan, Record, id_in};
 
-/// An error names so many of the ids that prevent a delete.
+/// The most ids that an error lists as the reason why a version cannot be deleted.
 const NAMED_REFERRERS: usize = 10;
 
 impl State {
@@ -75,7 +75,7 @@ impl State {
         Ok(Plan { records, cleanup: self.unset_all(subject), answer })
     }
 
-    /// Keeps the ids up to the `maxId` of a request from new schemas. An import needs this for the ids that
+    /// Reserves the ids up to `maxId`, so that no new schema gets one. An import needs this for the ids that
     /// the old registry has deleted, because records may still have them. The answer is that id.
     pub fn reserve_ids(&self, request: &Fields) -> Result<Plan<u32>, Refusal> {
         let wrong = || Code::INVALID_SCHEMA.because(format!("`maxId` must be a number up to {LAST_ID}"));

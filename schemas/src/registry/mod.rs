@@ -1,9 +1,9 @@
 //! The schema registry as a state machine: subjects, their versions, ids and settings.
 //!
-//! [`State::apply`] takes the records of the topic `_schemas`, whose format is in `stored`. `read` answers
-//! questions. `register`, `delete` and `settings` decide a request without changing the state: they return a
-//! [`Plan`] with the records to append, or a [`Refusal`] with Confluent's error code. `parsed` parses a
-//! stored schema when it is needed.
+//! [`State::apply`] takes the records of the topic `_schemas`, whose format is in `stored`. `read` has the
+//! requests that only read. `register`, `delete` and `settings` decide a request without changing the state:
+//! they return a [`Plan`] with the records to append, or a [`Refusal`] with Confluent's error code. `parsed`
+//! parses a stored schema when it is needed.
 
 mod content;
 mod delete;

@@ -1,4 +1,4 @@
-//! Parses a schema together with the versions that it refers to, and remembers the stored ones.
+//! Parses a schema together with the versions that it refers to, and caches the stored schemas.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
@@ -9,14 +9,14 @@ use super::state::{Parsed, State};
 use crate::limits::{MAX_DEPTH, MAX_PARSED_BYTES, MAX_REFERENCES};
 use crate::{Kind, Schema, Source};
 
-/// What a parsed schema takes besides the memory that grows with its text, in bytes of text.
+/// The fixed memory of a parsed schema, counted as bytes of text.
 const PARSED_OVERHEAD_BYTES: usize = 2 << 10;
 
 /// The references that were found so far.
 #[derive(Default)]
 struct Found<'a> {
     names: BTreeSet<&'a str>,
-    /// Each one is after those that it uses.
+    /// Each reference comes after the references that it uses.
     sources: Vec<Source<'a>>,
 }
 
@@ -61,7 +61,7 @@ impl State {
         found: &mut Found<'a>,
     ) -> Result<(), String> {
         for reference in &content.references {
-            // This also ends a circle, which only another registry can have stored.
+            // This also ends a cycle, which only another registry can have stored.
             if !found.names.insert(&reference.name) {
                 continue;
             }

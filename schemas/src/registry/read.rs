@@ -1,4 +1,4 @@
-//! Questions about subjects, versions and ids.
+//! Requests that read subjects, versions and ids.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -12,9 +12,9 @@ use super::state::State;
 /// A version, as a path names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pick {
-    /// The newest one that is not deleted.
+    /// The newest version that is not deleted.
     Latest,
-    /// The one with this number.
+    /// The version with this number.
     Number(i32),
 }
 
@@ -35,7 +35,7 @@ impl FromStr for Pick {
 }
 
 impl State {
-    /// The subjects with this beginning, in the order of their names. `deleted`: also the soft-deleted ones.
+    /// The subjects with this prefix, in the order of their names. `deleted`: also the soft-deleted ones.
     pub fn subjects(&self, prefix: &str, deleted: bool) -> impl Iterator<Item = &Arc<str>> {
         let from = self.subjects.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         let names = from.map(|(name, _)| name).take_while(move |name| name.starts_with(prefix));
@@ -54,7 +54,7 @@ impl State {
 
     /// The newest version of a subject that is not deleted, or with `deleted` the newest of all.
     pub fn newest(&self, subject: &str, deleted: bool) -> Result<&Arc<Version>, Refusal> {
-        // Some clients look for the words of Confluent's registry in the messages of 404.
+        // Some clients match the text of Confluent's messages for status 404.
         let unknown = || Code::UNKNOWN_SUBJECT.because(format!("Subject '{subject}' not found."));
         self.visible(subject, deleted).next_back().ok_or_else(unknown)
     }

@@ -46,8 +46,8 @@ impl Code {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Refusal {
-    /// For programs.
+    /// The error code, for programs.
     pub code: Code,
-    /// For people.
+    /// The error message, for people.
     pub message: String,
 }

@@ -1,4 +1,4 @@
-//! Requests that bring a schema: register it, look it up, or check its compatibility.
+//! Requests that contain a schema: register it, look it up, or check its compatibility.
 //!
 //! Invariants:
 //! - An id stands for one schema, and a schema that is registered again writes nothing.
@@ -25,11 +25,11 @@ use crate::limits::{MAX_REFERENCES, MAX_REGISTRY_BYTES, MAX_SCHEMA_BYTES, MAX_VE
 pub struct Proposal {
     /// The schema.
     pub content: Content,
-    /// The id that it must get.
+    /// The id that the schema must get.
     pub id: Option<u32>,
-    /// The number that it must get in its subject.
+    /// The version number that the schema must get.
     pub version: Option<i32>,
-    /// Schemas count as equal if their normalized forms are.
+    /// Whether schemas are compared by their normalized forms.
     pub normalize: bool,
 }
 
@@ -54,7 +54,7 @@ impl Proposal {
 
 /// A proposal with a valid schema.
 struct Checked {
-    /// As it would be stored.
+    /// The content as it would be stored.
     content: Content,
     schema: Schema,
 }
@@ -72,7 +72,7 @@ impl Form {
     }
 }
 
-/// Whether all but the texts fit. Serializers know nothing of the metadata and rules that a version has.
+/// Whether all fields but the text match. Serializers do not know the metadata and rules of a version.
 fn fits(wanted: &Content, stored: &Content) -> bool {
     let has = |wanted: &Option<Value>, stored| wanted.is_none() || wanted == stored;
     wanted.kind == stored.kind
@@ -305,7 +305,7 @@ impl State {
     }
 }
 
-/// The first of these versions with exactly this text. It need not be one that this registry can parse.
+/// The first of these versions with exactly this text, also if this registry cannot parse the text.
 fn with_text<'a>(versions: &[&'a Arc<Version>], wanted: &Content) -> Option<&'a Arc<Version>> {
     versions
         .iter()

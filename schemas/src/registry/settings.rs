@@ -13,13 +13,13 @@ use crate::limits::{MAX_CONFIG_BYTES, MAX_SETTINGS, MAX_SUBJECT_BYTES};
 const LEVEL: &str = "compatibilityLevel";
 /// The fields of a configuration that are stored and returned, and have no effect here.
 const ONLY_STORED: [&str; 4] = ["defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
-/// The fields that would change decisions, which this registry does not do.
+/// The fields of a configuration that this registry does not implement, and that would change decisions.
 const UNSUPPORTED: [&str; 2] = ["alias", "compatibilityGroup"];
 
 /// Which versions a new one must be compatible with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Level {
-    /// As in requests.
+    /// The name of the level in requests.
     pub name: &'static str,
     /// The new schema must read the records of older ones.
     pub(super) is_backward: bool,
@@ -29,7 +29,7 @@ pub struct Level {
     pub(super) is_transitive: bool,
 }
 
-/// The first one is the default.
+/// All compatibility levels. The first is the default.
 const LEVELS: [Level; 7] = {
     const fn level(name: &'static str, is_backward: bool, is_forward: bool, is_transitive: bool) -> Level {
         Level { name, is_backward, is_forward, is_transitive }
@@ -57,16 +57,16 @@ impl Level {
 pub enum Mode {
     /// The registry gives ids and versions. This is the default.
     ReadWrite,
-    /// Only modes change.
+    /// Requests can change only modes.
     ReadOnly,
-    /// As `ReadOnly`. As the global mode, it wins over those of subjects.
+    /// Like `ReadOnly`. As the global mode, it overrides the modes of subjects.
     ReadOnlyOverride,
     /// Requests state ids and versions, and compatibility is not checked.
     Import,
 }
 
 impl Mode {
-    /// As in requests.
+    /// The name of the mode in requests.
     pub fn name(self) -> &'static str {
         match self {
             Mode::ReadWrite => "READWRITE",
@@ -95,7 +95,7 @@ fn mode_key(subject: Option<&str>) -> Key {
 }
 
 impl State {
-    /// The level that holds for a subject.
+    /// The compatibility level that applies to a subject.
     pub fn level(&self, subject: Option<&str>) -> Level {
         let own = |subject| Level::named(self.settings.get(&config_key(subject))?.get(LEVEL)?);
         own(subject).or_else(|| own(None)).unwrap_or(LEVELS[0])
@@ -170,7 +170,7 @@ impl State {
         self.settings.get(&mode_key(subject)).map(|fields| Mode::of(fields).unwrap_or(Mode::ReadOnly))
     }
 
-    /// The mode that holds for a subject.
+    /// The mode that applies to a subject.
     pub fn mode(&self, subject: Option<&str>) -> Mode {
         match self.stored_mode(None).unwrap_or(Mode::ReadWrite) {
             Mode::ReadOnlyOverride => Mode::ReadOnlyOverride,
@@ -232,7 +232,7 @@ impl State {
         }
     }
 
-    /// Refuses a name for a new subject. Those that another registry has stored stay usable.
+    /// Refuses a name for a new subject. Names that another registry has stored stay usable.
     pub(super) fn check_name(&self, subject: &str) -> Result<(), Refusal> {
         let why = match subject {
             _ if self.subjects.contains_key(subject) => return Ok(()),

@@ -1,7 +1,7 @@
-//! What the records of `_schemas` have said so far.
+//! The state that results from the records of `_schemas`.
 //!
 //! Invariants:
-//! - A stored record is never refused, and its schema is not parsed. One that cannot be read is counted.
+//! - A stored record is never refused, and its schema is not parsed. An unreadable record is counted.
 //! - A compacted topic gives the same state as the whole one.
 //!
 //! Tested by `fuzz_stored_records` and `random_requests_keep_the_rules_also_after_compaction`.
@@ -17,30 +17,30 @@ use crate::Schema;
 /// The subjects, ids and settings of a registry.
 #[derive(Default)]
 pub struct State {
-    /// No subject is without a version.
+    /// The versions by subject and number. Each subject has at least one version.
     pub(super) subjects: BTreeMap<Arc<str>, BTreeMap<i32, Arc<Version>>>,
     pub(super) by_id: Index<u32>,
-    /// By [`hash_of`] their content.
+    /// The versions by the [`hash_of`] their content.
     pub(super) by_content: Index<u64>,
-    /// By each version that they refer to.
+    /// For each version, the versions that refer to it.
     pub(super) referrers: Index<Place>,
     /// The values of the keys for configurations and modes.
     pub(super) settings: BTreeMap<Key, Fields>,
     /// The keys that other registries have written with other bytes than [`Key::to_bytes`].
     spellings: BTreeMap<Key, BTreeSet<Vec<u8>>>,
-    /// Also of versions that are gone.
+    /// The highest id of any version, also of a deleted one.
     pub(super) highest_id: u32,
-    /// Of the records of all versions.
+    /// The size of the records of all versions.
     pub(super) bytes: usize,
     skipped: u64,
     pub(super) parsed: Mutex<Parsed>,
 }
 
-/// Schemas that were needed recently.
+/// A cache of parsed schemas.
 #[derive(Default)]
 pub(super) struct Parsed {
     pub schemas: BTreeMap<Place, Arc<Schema>>,
-    /// Of their texts, with those of their references.
+    /// The size of the cached schemas' texts, with their references.
     pub bytes: usize,
 }
 
@@ -75,7 +75,7 @@ pub(super) fn hash_of(value: &(impl Hash + ?Sized)) -> u64 {
 }
 
 impl State {
-    /// Takes the next record of the topic.
+    /// Applies the next record of the topic.
     pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
         if self.try_apply(key, value).is_none() {
             self.skipped += 1;
@@ -155,7 +155,7 @@ impl State {
         self.at(place).expect("a version leaves the indexes when it is removed")
     }
 
-    /// The records that delete a key in all its spellings. Otherwise compaction would bring it back.
+    /// The tombstones for all spellings of a key. A spelling without one would survive compaction.
     pub(super) fn tombstones(&self, key: &Key) -> impl Iterator<Item = Record> + use<'_> {
         let others = self.spellings.get(key).into_iter().flatten().cloned();
         others.chain([key.to_bytes()]).map(|key| Record { key, value: None })
@@ -166,7 +166,7 @@ impl State {
         self.by_id.0.len()
     }
 
-    /// No id up to this one is given to a new schema.
+    /// The highest id that was used. A new schema gets a higher one.
     pub fn highest_id(&self) -> u32 {
         self.highest_id
     }

@@ -14,7 +14,7 @@ pub type Fields = Map<String, Value>;
 
 /// The subject of the placeholder that keeps the highest id in the topic. No request shows it.
 pub(super) const PLACEHOLDER: &str = "_ringlog_highest_id";
-/// The beginning of a subject in one of Confluent's contexts.
+/// The prefix of a subject in one of Confluent's contexts.
 pub(super) const CONTEXT: &str = ":.";
 /// Clients keep ids in signed integers of 32 bits.
 pub(super) const LAST_ID: u32 = i32::MAX as u32;
@@ -22,21 +22,21 @@ pub(super) const LAST_ID: u32 = i32::MAX as u32;
 /// A record to append.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// A JSON object.
+    /// The key, a JSON object.
     pub key: Vec<u8>,
-    /// A JSON object. `None` deletes the key.
+    /// The value, a JSON object. `None` is a tombstone.
     pub value: Option<Vec<u8>>,
 }
 
-/// How a request is carried out.
+/// The records that a request appends, and its answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan<T> {
-    /// They must directly follow the records that the decision has seen. If another record comes between, the
-    /// request is decided again.
+    /// The records to append. They must directly follow the records that the decision has seen. If another
+    /// record comes between, the request is decided again.
     pub records: Vec<Record>,
-    /// They remove the settings of a deleted subject, and are appended afterwards without a condition.
+    /// Tombstones for the settings of a deleted subject. They are appended last, without a condition.
     pub cleanup: Vec<Record>,
-    /// What the client gets when all are stored.
+    /// The answer for the client, once all records are stored.
     pub answer: T,
 }
 
@@ -46,14 +46,14 @@ impl<T> Plan<T> {
     }
 }
 
-/// What a record is about. Settings without a subject are global.
+/// The key of a record. Settings without a subject are global.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
     Schema(Place),
     Config(Option<Arc<str>>),
     Mode(Option<Arc<str>>),
     DeleteSubject(Arc<str>),
-    /// Confluent's registry writes it to find the end of the topic.
+    /// Confluent's registry writes this key to find the end of the topic.
     Noop,
 }
 
@@ -110,7 +110,7 @@ pub(super) fn id_in(value: &Value) -> Option<u32> {
 }
 
 impl Version {
-    /// Reads the value of a record, which had so many bytes. `None`: it lacks a field.
+    /// Reads the value of a record, whose size is `bytes`. Returns `None` if a field is missing.
     pub(super) fn from_stored(place: Place, mut fields: Fields, bytes: usize) -> Option<Version> {
         let content = Content::take_from(&mut fields).ok()?;
         let [id, deleted, ..] = ["id", "deleted", "subject", "version"].map(|name| fields.remove(name));

@@ -22,7 +22,7 @@ fn body(value: Value) -> Proposal {
     Proposal::new(fields(value), false).unwrap()
 }
 
-/// An Avro record with fields of the type int. Those whose name ends with `?` have a default.
+/// An Avro record with fields of the type int. A field whose name ends with `?` has a default.
 fn record(names: &str) -> String {
     let field = |name: &str| match name.strip_suffix('?') {
         Some(name) => json!({ "name": name, "type": "int", "default": 0 }),
@@ -383,7 +383,7 @@ fn references_in_a_circle_or_in_too_many_levels_end() {
     assert_eq!(registry.state.dependents([first]).len(), 1);
 }
 
-/// Makes one request, or only the first records of it, as a node does that is killed.
+/// Makes one request, or appends only its first records, like a node that is killed.
 fn random_request(registry: &mut Registry, random: &Random) {
     let pick = |all: &[&'static str]| all[random.below(all.len() as u64) as usize];
     let (subject, other) = (pick(&["a", "b", "c"]), pick(&["a", "b", "c"]));

@@ -32,7 +32,7 @@ fn needs(
             )?;
             let matching = branches.iter().filter(|&&id| matches(&readers.all[id], writer));
             match matching.map(|&id| (id, writer_id)).collect::<Vec<Claim>>() {
-                // With one candidate, its own reasons are more exact.
+                // If only one branch can match, the reasons of that branch are more exact.
                 claims if claims.len() == 1 => here(claims[0]),
                 claims => Need::OneOf(
                     claims,

@@ -15,7 +15,7 @@ pub use compare::cannot_read;
 pub use decode::decode;
 pub use parse::{normalized, parse};
 
-/// The place of a type in [`Types::all`].
+/// The index of a type in [`Types::all`].
 type Id = usize;
 
 /// The types of a schema and of its references.
@@ -69,7 +69,7 @@ struct Field {
 struct Name {
     /// The name with its namespace.
     full: String,
-    /// The earlier full names.
+    /// The aliases, as full names.
     aliases: BTreeSet<String>,
 }
 
@@ -86,7 +86,7 @@ impl Type {
         }
     }
 
-    /// The word for this kind of type in a schema.
+    /// The keyword for this kind of type in a schema.
     fn keyword(&self) -> &'static str {
         match self {
             Type::Null => "null",

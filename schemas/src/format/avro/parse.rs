@@ -77,7 +77,7 @@ struct Parser {
     all: Vec<Type>,
     /// The named types by their full names.
     named: HashMap<String, Id>,
-    /// The first type of the present document. The types before it are from references.
+    /// The first type of the current document. Earlier types are from references.
     first: Id,
     parts: usize,
 }
@@ -171,7 +171,7 @@ impl Parser {
         let name = name_of(schema, outer)?;
         let (space, short) = split(&name.full);
         let owner = format!("the {kind} {}", name.full);
-        // The fields of a record can refer to the record, so it gets its place first.
+        // The fields of a record can refer to the record, so the record gets its id first.
         let id = self.add(Type::Record { name: name.clone(), fields: Vec::new(), places: HashMap::new() })?;
         // Two references often contain the same type, so only a second definition in one document is an
         // error.

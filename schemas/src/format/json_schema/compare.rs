@@ -20,7 +20,7 @@ pub fn cannot_read(reader: &Graph, writer: &Graph) -> Vec<String> {
     let mut same = Same::default();
     let mut patterns = Patterns::default();
     let [reader, writer] = [reader, writer].map(|graph| At { graph, id: 0 });
-    // The first claim stands for the roots, because already their parts need a budget.
+    // The first claim stands for the two roots, because collecting their parts already needs the budget.
     proof::failures(None, |claim: &Option<Claim<'_>>, budget| {
         let Some((reader, writer)) = claim else {
             return Ok(vec![Need::Also(String::new(), Some((reader, Writer::of(vec![writer], budget)?)))]);
@@ -179,7 +179,7 @@ impl<'a> Judge<'a, '_> {
                 return Ok(());
             }
         }
-        // With one candidate, its own reasons are more exact.
+        // If only one branch can match, the reasons of that branch are more exact.
         if let [branch] = candidates[..] {
             return self.also("", branch, self.writer.clone());
         }

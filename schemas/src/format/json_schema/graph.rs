@@ -8,7 +8,7 @@ use crate::format::json::Json;
 
 /// The subschemas of a schema and of its references, without their annotations. The first is the root.
 ///
-/// No chain of keywords that apply to the same value, such as `$ref` and `allOf`, is a circle.
+/// No chain of keywords that apply to the same value, such as `$ref` and `allOf`, is a cycle.
 pub struct Graph {
     pub nodes: Vec<Node>,
     /// All documents, if one has a `$dynamicRef` or `$recursiveRef`. Its meaning can depend on any of them.

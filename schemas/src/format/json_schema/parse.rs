@@ -52,7 +52,7 @@ pub fn normalized(stored: &str) -> String {
     schema.to_string()
 }
 
-/// The longest chain of subschemas that apply to the same value. A validator would never leave a circle of
+/// The longest chain of subschemas that apply to the same value. A validator would never leave a cycle of
 /// them.
 fn height(nodes: &[Node], id: usize, above: usize, heights: &mut [Option<usize>]) -> Result<usize, Invalid> {
     let mut longest = heights[id].unwrap_or_default();

@@ -9,7 +9,7 @@ use crate::format::proof::{Budget, TooComplex};
 
 type Pair<'a> = (At<'a>, At<'a>);
 
-/// The answers so far.
+/// A cache of the comparisons that were made.
 #[derive(Default)]
 pub struct Same<'a>(HashMap<Pair<'a>, bool>);
 

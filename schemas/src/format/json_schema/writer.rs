@@ -18,7 +18,7 @@ const MAX_REGEX_BYTES: usize = 32 << 10;
 /// The values that all of `parts` allow.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Writer<'a> {
-    /// With the targets of each `$ref` and `allOf`, in the order of their ids.
+    /// The subschemas, with the targets of each `$ref` and `allOf`, in the order of their ids.
     pub parts: Vec<At<'a>>,
     /// For an `anyOf` or `oneOf` in a part, the branch that the values match. It is one of `parts`.
     pub chosen: Vec<(At<'a>, Keyword, At<'a>)>,
@@ -177,11 +177,11 @@ impl<'a> Writer<'a> {
 #[derive(Default)]
 pub struct Applied<'a> {
     pub certain: Vec<At<'a>>,
-    /// Those that depend on a pattern that cannot be run.
+    /// The subschemas that depend on a pattern that cannot be run.
     pub possible: Vec<At<'a>>,
 }
 
-/// The compiled regular expressions. Those with a look-around or a back reference cannot be compiled.
+/// The compiled regular expressions. A pattern with a look-around or a back reference cannot be compiled.
 #[derive(Default)]
 pub struct Patterns<'a>(HashMap<&'a str, Option<Regex>>);
 

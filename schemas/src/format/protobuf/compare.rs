@@ -157,7 +157,7 @@ fn family(kind: &Kind) -> Option<Kind> {
     })
 }
 
-/// The word before the type in the text, if there is one.
+/// The label of a field, such as `repeated`, if the text has one.
 fn label(field: &FieldDescriptor) -> Option<&'static str> {
     let is_proto2 = field.parent_file().syntax() == Syntax::Proto2;
     match field.cardinality() {
@@ -168,7 +168,7 @@ fn label(field: &FieldDescriptor) -> Option<&'static str> {
     }
 }
 
-/// The oneof of a field. The one that stands for the word `optional` in `proto3` does not count.
+/// The oneof of a field. The synthetic oneof of an `optional` field in `proto3` does not count.
 fn oneof(field: &FieldDescriptor) -> Option<OneofDescriptor> {
     field.containing_oneof().filter(|_| !field.field_descriptor_proto().proto3_optional())
 }

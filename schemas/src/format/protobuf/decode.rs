@@ -15,7 +15,7 @@ use crate::format::errors::Undecodable;
 use crate::format::line::{Input, Line, too_deep, utf8};
 use crate::limits::{MAX_DECODED_FIELDS, MAX_DEPTH};
 
-/// What a value in an option counts in [`check_size`].
+/// The weight of a value inside an option, for [`check_size`].
 const OPTION_WEIGHT: usize = 8;
 
 /// A value as it is in a record.
@@ -289,7 +289,7 @@ fn zero(kind: &Kind) -> Wire<'static> {
     }
 }
 
-/// A number that is too large for its type is cut, as in all implementations of Protobuf.
+/// A number that is too large for its type is truncated, as in all implementations of Protobuf.
 fn scalar(line: &mut Line, field: &FieldDescriptor, kind: &Kind, wire: Wire<'_>) -> Result<(), Undecodable> {
     let signed = |number: u64| (number >> 1).cast_signed() ^ -(number & 1).cast_signed();
     match (kind, wire) {

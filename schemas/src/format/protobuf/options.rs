@@ -47,7 +47,7 @@ impl Names {
     }
 }
 
-/// The words that have another meaning where a type can stand.
+/// The keywords that the parser does not read as the name of a type.
 const KEYWORDS: &str = "double float int32 int64 uint32 uint64 sint32 sint64 fixed32 fixed64 sfixed32 sfixed64 bool \
     string bytes map group stream optional required repeated message enum oneof option reserved extensions extend";
 

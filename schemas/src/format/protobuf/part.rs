@@ -22,7 +22,7 @@ impl<'a> Part<'a> {
         self.get(field)?.as_str()
     }
 
-    /// A name or a path of names. What is neither becomes a sign that the parser refuses.
+    /// A name or a path of names. Any other text becomes `?`, which the parser refuses.
     pub fn name(self, field: &str) -> &'a str {
         let is_name =
             |name: &&str| name.bytes().all(|sign| sign.is_ascii_alphanumeric() || b"_.".contains(&sign));

@@ -122,7 +122,7 @@ impl Screen {
     }
 }
 
-/// Watches the names and lists in a text, because the parser makes many copies of some of them.
+/// Limits the names and lists in a text, because the parser makes many copies of some of them.
 #[derive(Default)]
 struct Clause {
     name_bytes: usize,
