@@ -1,7 +1,7 @@
 //! What a node asks the leader of a partition for the lag of consumer groups. `docs/wire.md` describes the
 //! packets.
 //!
-//! They are the payload of an answer to question 0, which is never asked. Earlier releases ignore that, so
+//! They are the payload of an answer to request 0, which is never asked. Earlier releases ignore that, so
 //! they need no level: the lag in partitions that such a node leads is just not known.
 
 use rkyv::{Archive, Deserialize, Serialize};
@@ -40,7 +40,7 @@ pub struct Reader {
     pub known: Option<Backlog>,
 }
 
-/// A question or an answer about the lag of consumer groups.
+/// A request or an answer about the lag of consumer groups.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum BacklogPacket {
     /// A number for the answer, and readers of partitions that the receiving shard leads.

@@ -30,7 +30,7 @@ pub const MAX_STARTS: usize = 64;
 const INTRODUCTION: u8 = 1;
 const RECEPTION: u8 = 2;
 const INNER_CLIENT: u8 = 7;
-const QUESTION: u8 = 8;
+const CONSOLE_REQUEST: u8 = 8;
 /// The first bytes in front of an archive. No archive begins so: the first bytes of one are text, or the
 /// number of a start.
 const IN_FRONT: [u8; 8] = [0xff; 8];
@@ -161,7 +161,7 @@ pub enum Opening {
     InnerClient(InnerClient),
     /// Asks for the figures of the console, as JSON. After [`Packet::Welcome`] they follow as JSON too, after
     /// their length as a u32.
-    Question(String),
+    ConsoleRequest(String),
 }
 
 impl Opening {
@@ -172,7 +172,7 @@ impl Opening {
             Opening::Introduction(known) => with_level(known.newest, &write(INTRODUCTION, known)),
             Opening::Reception(known) => with_level(known.newest, &write(RECEPTION, known)),
             Opening::InnerClient(client) => with_header(&write(INNER_CLIENT, client), 0),
-            Opening::Question(question) => with_header(&write(QUESTION, question), 0),
+            Opening::ConsoleRequest(request) => with_header(&write(CONSOLE_REQUEST, request), 0),
         }
     }
 
@@ -197,7 +197,7 @@ impl Opening {
                 Some(reception).filter(|known| has_starts(&known.history)).map(Opening::Reception)
             }
             (INNER_CLIENT, archive) => return read(archive).map(Opening::InnerClient),
-            (QUESTION, archive) => return read(archive).map(Opening::Question),
+            (CONSOLE_REQUEST, archive) => return read(archive).map(Opening::ConsoleRequest),
             _ => return Packet::decode(body).map(Opening::Packet),
         }
         .ok_or(DecodeError::Malformed)
@@ -258,7 +258,7 @@ mod tests {
             }),
             Opening::Reception(Reception { newest: 1, from, history: history.clone(), denial }),
             Opening::Reception(Reception { newest: 7, from, history, denial: None }),
-            Opening::Question("\"present\"".to_owned()),
+            Opening::ConsoleRequest("\"present\"".to_owned()),
             Opening::InnerClient(InnerClient {
                 user: "alice".to_owned(),
                 groups: vec!["billing".to_owned()],
@@ -292,7 +292,7 @@ mod tests {
                     assert_eq!(read(rest), Ok(Introduction { newest: 0, ..known }));
                 }
                 Opening::Reception(known) => assert_eq!(read(rest), Ok(Reception { newest: 0, ..known })),
-                Opening::Packet(_) | Opening::InnerClient(_) | Opening::Question(_) => {}
+                Opening::Packet(_) | Opening::InnerClient(_) | Opening::ConsoleRequest(_) => {}
             }
         }
     }

@@ -6,7 +6,7 @@
 //! - **2**: version 0.2. Listeners by name, snapshots with numbered sections,
 //!   [`Command::SetLevel`](crate::cluster::command::Command::SetLevel), users, rules, quotas and audit
 //!   records.
-//! - **3**: queues and scheduled records: the entries of groups, further logs, errands between nodes, and the
+//! - **3**: queues and scheduled records: the entries of groups, further logs, queue requests, and the
 //!   settings of topics for queues.
 //! - **4**: the settings of topics that demand schema ids.
 //! - **5**: the settings and the goals of the cluster.

@@ -17,7 +17,7 @@
 //!   whether such a set is enough.
 //! - `epochs`: up to where two logs are equal. `lag`: since when a follower lacks something.
 //! - `messages`, `packet`: what nodes say to each other, and its bytes. `notice`: about their health.
-//!   `errand`: what one asks of another for a queue. `report`: about its disk, its mirrors and its readers.
+//!   `queue_request`: tasks for the queues of another node. `report`: disks, mirrors and readers of a node.
 //!
 //! A batch: `Leader::admit` → the leader's log → `Leader::appended` → `Follower::check_append` → the
 //! follower's log → `Follower::stored` → its report → `Leader::progress`; meanwhile `Leader::synced` →
@@ -28,7 +28,6 @@
 pub mod backlog;
 pub mod cluster;
 pub mod epochs;
-pub mod errand;
 pub mod follower;
 pub mod introduction;
 pub mod isr;
@@ -39,6 +38,7 @@ pub mod messages;
 pub mod minimum;
 pub mod notice;
 pub mod packet;
+pub mod queue_request;
 pub mod quorum;
 pub mod readiness;
 pub mod remote;

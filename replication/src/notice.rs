@@ -77,7 +77,7 @@ pub enum Notice {
     },
     /// The answer to [`Notice::AskChecksum`].
     Checksum {
-        /// The number of the question.
+        /// The number of the request.
         number: u64,
         /// `None` if the log does not have the offset.
         crc: Option<u32>,

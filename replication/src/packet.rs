@@ -81,7 +81,7 @@ pub enum Decision {
 
 /// What one node asks another about a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub enum Question {
+pub enum TransactionRequest {
     /// A producer wants to write to a partition. For the coordinator of its transaction.
     Join {
         /// The transactional id.
@@ -135,7 +135,7 @@ pub enum Packet {
     },
     /// Sent by a node that has no cluster yet, and as the answer to it. It needs no `Hello`, and is the only
     /// packet of its connection in each direction.
-    Greeting {
+    Handshake {
         /// The sender.
         from: Voter,
         /// The addresses of all first nodes, in the order of their numbers.
@@ -174,12 +174,12 @@ pub enum Packet {
     Ask {
         /// The answer has the same number.
         number: u64,
-        /// The question.
-        question: Question,
+        /// The request.
+        request: TransactionRequest,
     },
     /// The answer to [`Packet::Ask`].
     Answered {
-        /// The number of the question.
+        /// The number of the request.
         number: u64,
         /// Kafka's number of an error; 0 if there is none.
         error: i16,
@@ -288,18 +288,24 @@ mod tests {
         let hello = Hello { version: VERSION, cluster: 5, from, generation: 3, to: 2, shard: 1 };
         vec![
             Packet::Hello(hello),
-            Packet::Greeting { from, nodes: vec!["a:1".to_owned()], founding: Some((5, vec![from])) },
+            Packet::Handshake { from, nodes: vec!["a:1".to_owned()], founding: Some((5, vec![from])) },
             Packet::Beat { leader: Some((4, from, "a:1".to_owned())) },
             Packet::Quorum { to: from, message: Message::Leading { epoch: 4 } },
             Packet::Propose { number: 1, command: vec![1, 2, 3] },
             Packet::Decided { number: 1, decision: Decision::Refused(Refusal::TopicExists) },
             Packet::Ask {
                 number: 3,
-                question: Question::Join { id: "t".to_owned(), adds: true, producer: 7, epoch: 1, partition },
+                request: TransactionRequest::Join {
+                    id: "t".to_owned(),
+                    adds: true,
+                    producer: 7,
+                    epoch: 1,
+                    partition,
+                },
             },
             Packet::Ask {
                 number: 4,
-                question: Question::End {
+                request: TransactionRequest::End {
                     partition,
                     producer: 7,
                     epoch: 1,

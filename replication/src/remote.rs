@@ -46,7 +46,7 @@ impl RemotePacket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{Inquiry, ReportPacket};
+    use crate::report::{NodeRequest, ReportPacket};
 
     fn example() -> Vec<u8> {
         let partition = PartitionId { topic: 5, index: 6 };
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn the_bytes_of_packets_about_the_object_store_stay_the_same() {
         let bytes =
-            [example(), ReportPacket::Ask(7, Inquiry::Remote("\"report\"".to_owned())).encode()].concat();
+            [example(), ReportPacket::Ask(7, NodeRequest::Remote("\"report\"".to_owned())).encode()].concat();
         assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (57, 3_483_048_132));
     }
 

@@ -11,9 +11,9 @@ use crate::cluster::state::PartitionId;
 /// The kind of the archive.
 const REPORT: u8 = 7;
 
-/// A question for a whole node.
+/// A request for a whole node.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub enum Inquiry {
+pub enum NodeRequest {
     /// Its disk, and the size and the load of its replicas. The answer is a [`NodeUsage`].
     Usage,
     /// How far its partitions of mirrors are. The answer is JSON.
@@ -21,17 +21,17 @@ pub enum Inquiry {
     /// Other nodes are about to lead these partitions, or all of them if there are none. It holds new batches
     /// back for a moment, and answers without any bytes when the others are committed.
     HandOver(Vec<PartitionId>),
-    /// A step of a restore point, or another question about the object store. It and its answer are JSON.
+    /// A step of a restore point, or another request about the object store. It and its answer are JSON.
     /// Only from level 8 on.
     Remote(String),
 }
 
-/// An inquiry, its answer, or a wish without an answer.
+/// A request, its answer, or a wish without an answer.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum ReportPacket {
-    /// A number for the answer, and the inquiry.
-    Ask(u64, Inquiry),
-    /// The number of the inquiry, and its answer.
+    /// A number for the answer, and the request.
+    Ask(u64, NodeRequest),
+    /// The number of the request, and its answer.
     Answered(u64, Vec<u8>),
     /// Consumers read this partition at the sender, a follower. It wants each new high watermark at once.
     HasReaders(PartitionId),
@@ -101,9 +101,9 @@ mod tests {
         let replicas = vec![ReplicaUsage { partition, bytes: 1, written: 2, read: 3 }];
         let usage = NodeUsage { disk: Some((7, 8)), replicas }.encode();
         [
-            ReportPacket::Ask(7, Inquiry::Usage).encode(),
-            ReportPacket::Ask(7, Inquiry::Mirrors).encode(),
-            ReportPacket::Ask(7, Inquiry::HandOver(vec![partition])).encode(),
+            ReportPacket::Ask(7, NodeRequest::Usage).encode(),
+            ReportPacket::Ask(7, NodeRequest::Mirrors).encode(),
+            ReportPacket::Ask(7, NodeRequest::HandOver(vec![partition])).encode(),
             ReportPacket::Answered(7, usage.clone()).encode(),
             ReportPacket::HasReaders(partition).encode(),
             usage,

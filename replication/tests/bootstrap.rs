@@ -1,4 +1,4 @@
-//! Random runs of new nodes that form a cluster. Greetings are lost, delayed and duplicated, nodes crash at
+//! Random runs of new nodes that form a cluster. Handshakes are lost, delayed and duplicated, nodes crash at
 //! any write, and at most one disk is lost.
 //!
 //! `RINGLOG_BOOTSTRAP_SEEDS` is the number of seeds.
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ringlog_reactor::random_u64;
 use ringlog_reactor::sim::Simulation;
 use ringlog_replication::quorum::bootstrap::{
-    Bootstrap, BootstrapAction, BootstrapError, Founding, Greeting,
+    Bootstrap, BootstrapAction, BootstrapError, Founding, Handshake,
 };
 use ringlog_replication::quorum::voter::{NodeId, Voter};
 
@@ -30,7 +30,7 @@ struct Node {
 struct World {
     nodes: BTreeMap<NodeId, Node>,
     list: BTreeSet<NodeId>,
-    greetings: Vec<(NodeId, Greeting)>,
+    handshakes: Vec<(NodeId, Handshake)>,
 }
 
 impl World {
@@ -41,14 +41,14 @@ impl World {
             let machine = Bootstrap::new(me, list.clone(), None);
             (*node, Node { me, stored: None, writing: None, machine, error: None })
         });
-        World { nodes: nodes.collect(), list: list.clone(), greetings: Vec::new() }
+        World { nodes: nodes.collect(), list: list.clone(), handshakes: Vec::new() }
     }
 
     fn act(&mut self, node: NodeId, actions: Vec<BootstrapAction>) {
         for action in actions {
             match action {
                 BootstrapAction::Persist(founding) => self.node(node).writing = Some(founding),
-                BootstrapAction::Greet(to, greeting) => self.greetings.push((to, greeting)),
+                BootstrapAction::Send(to, handshake) => self.handshakes.push((to, handshake)),
             }
         }
     }
@@ -64,9 +64,9 @@ impl World {
         }
     }
 
-    fn deliver(&mut self, to: NodeId, greeting: Greeting) {
+    fn deliver(&mut self, to: NodeId, handshake: Handshake) {
         if self.node(to).error.is_none() {
-            match self.node(to).machine.greeted(greeting) {
+            match self.node(to).machine.received(handshake) {
                 Ok(actions) => self.act(to, actions),
                 Err(error) => self.node(to).error = Some(error),
             }
@@ -109,15 +109,15 @@ impl World {
                 }
                 1..=3 => self.finish_write(node),
                 4..=7 => self.tick(node),
-                _ if self.greetings.is_empty() => (),
+                _ if self.handshakes.is_empty() => (),
                 kind => {
-                    let at = below(self.greetings.len() as u64) as usize;
-                    let (to, greeting) = match kind {
-                        8 => self.greetings[at].clone(),
-                        _ => self.greetings.swap_remove(at),
+                    let at = below(self.handshakes.len() as u64) as usize;
+                    let (to, handshake) = match kind {
+                        8 => self.handshakes[at].clone(),
+                        _ => self.handshakes.swap_remove(at),
                     };
                     if kind != 9 {
-                        self.deliver(to, greeting);
+                        self.deliver(to, handshake);
                     }
                 }
             }
@@ -132,8 +132,8 @@ impl World {
                 self.tick(node);
                 self.finish_write(node);
             }
-            while let Some((to, greeting)) = self.greetings.pop() {
-                self.deliver(to, greeting);
+            while let Some((to, handshake)) = self.handshakes.pop() {
+                self.deliver(to, handshake);
                 self.finish_write(to);
             }
         }

@@ -56,7 +56,7 @@ async fn to_this_node(cores: &Cores, caller: Caller) -> io::Result<Box<dyn Duple
 
 /// Asks another node for figures of the console.
 pub async fn ask(cores: &Cores, node: u32, question: String) -> io::Result<Vec<u8>> {
-    let mut stream = to_other_node(cores, node, Opening::Question(question)).await?;
+    let mut stream = to_other_node(cores, node, Opening::ConsoleRequest(question)).await?;
     let mut answer = vec![0; (stream.read_u32_le().await? as usize).min(MAX_FIGURES_BYTES)];
     stream.read_exact(&mut answer).await?;
     Ok(answer)

@@ -152,7 +152,7 @@ impl Decider<'_> {
     }
 
     /// Whether this node does the work that one node does for all: it is alone, or leads the quorum.
-    pub fn is_in_charge(self) -> bool {
+    pub fn is_controller(self) -> bool {
         match self {
             Decider::Alone(_) => true,
             Decider::Cluster(quorum) => quorum.leads(),

@@ -1,6 +1,6 @@
 //! How the nodes of a cluster find each other. The rules are in `replication/src/quorum/bootstrap.rs`.
 //!
-//! Each greeting has a connection of its own, because the nodes have no common cluster yet. A node that has
+//! Each handshake has a connection of its own, because the nodes have no common cluster yet. A node that has
 //! one answers in the same connection.
 //!
 //! Invariant: a node founds no cluster while a member of one calls it by its number. Its list may be older
@@ -31,7 +31,7 @@ use ringlog_reactor::{Task, boxed, mailbox, now, sleep, spawn, timeout};
 use ringlog_replication::introduction::Opening;
 use ringlog_replication::packet::{Hello, Packet};
 use ringlog_replication::quorum::bootstrap::{
-    Bootstrap, BootstrapAction, BootstrapError, Founding, Greeting,
+    Bootstrap, BootstrapAction, BootstrapError, Founding, Handshake,
 };
 use ringlog_replication::quorum::voter::{NodeId, Voter};
 
@@ -43,7 +43,7 @@ pub struct Founder {
     security: Rc<Security>,
     nodes: Vec<NodeAddress>,
     machine: RefCell<Bootstrap>,
-    /// Why the last greeting of a node had no answer.
+    /// Why the last handshake of a node had no answer.
     silent: Rc<RefCell<BTreeMap<NodeId, String>>>,
 }
 
@@ -54,7 +54,7 @@ struct Call {
     address: Option<NodeAddress>,
 }
 
-/// The calls since the last round of greetings.
+/// The calls since the last round of handshakes.
 type Calls = Rc<RefCell<BTreeMap<NodeId, Call>>>;
 
 impl Founder {
@@ -84,7 +84,7 @@ impl Founder {
         loop {
             for address in ask {
                 let (nodes, cluster, voters) = match ask_member(address, file, security).await {
-                    Some(Packet::Greeting { nodes, founding: Some((cluster, voters)), .. })
+                    Some(Packet::Handshake { nodes, founding: Some((cluster, voters)), .. })
                         if !nodes.is_empty() =>
                     {
                         (nodes, cluster, voters)
@@ -133,7 +133,7 @@ impl Founder {
         let own = file.founding().map(|founding| founding.cluster);
         for address in ask {
             match ask_member(address, file, security).await {
-                Some(Packet::Greeting { founding: Some((cluster, _)), .. }) if Some(cluster) == own => {}
+                Some(Packet::Handshake { founding: Some((cluster, _)), .. }) if Some(cluster) == own => {}
                 Some(_) => return Some(address),
                 None => {}
             }
@@ -148,13 +148,15 @@ impl Founder {
         if members.is_empty() || file.node == FOUNDER {
             return Vec::new();
         }
-        let greeting = self.packet(&Greeting { from: file.me(), list: [].into(), founding: file.founding() });
+        let handshake =
+            self.packet(&Handshake { from: file.me(), list: [].into(), founding: file.founding() });
         let is_known = |first: &&NodeAddress| first.port() != 0 && !members.contains(first);
         let remind = |address: &NodeAddress| {
-            let (this, address, greeting) = (Rc::clone(self), address.clone(), greeting.clone());
+            let (this, address, handshake) = (Rc::clone(self), address.clone(), handshake.clone());
             spawn(async move {
                 loop {
-                    let _ = timeout(PEER_CONNECT_WITHIN, exchange(&address, &greeting, &this.security)).await;
+                    let _ =
+                        timeout(PEER_CONNECT_WITHIN, exchange(&address, &handshake, &this.security)).await;
                     sleep(PEER_BEAT_EVERY).await;
                 }
             })
@@ -178,7 +180,7 @@ impl Founder {
         data_dir: &Path,
         file: &mut QuorumFile,
     ) -> Result<(), String> {
-        let (heard, greetings) = mailbox::channel(MAX_PEER_HANDSHAKES);
+        let (heard, handshakes) = mailbox::channel(MAX_PEER_HANDSHAKES);
         let (mut complaint, calls) = (String::new(), Calls::default());
         let security = Rc::clone(&self.security);
         let _accepting = spawn(accept(listener, (file.node, heard.clone(), Rc::clone(&calls)), security));
@@ -204,10 +206,10 @@ impl Founder {
                     self.machine.borrow_mut().tick(RandomId::draw().bits())
                 } else {
                     quiet_rounds += 1;
-                    self.machine.borrow().greetings()
+                    self.machine.borrow().handshakes()
                 };
-            } else if let Ok(Some(packet)) = timeout(next_round - now(), greetings.recv()).await {
-                match self.greeted(packet) {
+            } else if let Ok(Some(packet)) = timeout(next_round - now(), handshakes.recv()).await {
+                match self.received(packet) {
                     Ok(more) => actions.extend(more),
                     // Either node may be the wrong one, and the other nodes must be able to begin without it.
                     Err(words) if words != complaint => {
@@ -224,7 +226,7 @@ impl Founder {
                         file.store(data_dir).await.map_err(|error| error.to_string())?;
                         self.machine.borrow_mut().persisted();
                     }
-                    BootstrapAction::Greet(node, greeting) => self.greet(node, &greeting, &heard),
+                    BootstrapAction::Send(node, handshake) => self.send_handshake(node, &handshake, &heard),
                 }
             }
         }
@@ -233,16 +235,16 @@ impl Founder {
 
     /// The answer to a node that does not know the cluster yet.
     #[boxed]
-    pub async fn answer(&self, greeting: Packet) -> Option<Packet> {
-        let greeted = match self.greeted(greeting) {
+    pub async fn answer(&self, handshake: Packet) -> Option<Packet> {
+        let own = match self.received(handshake) {
             Ok(actions) => actions.into_iter().find_map(|action| match action {
-                BootstrapAction::Greet(_, greeting) => Some(greeting),
+                BootstrapAction::Send(_, handshake) => Some(handshake),
                 BootstrapAction::Persist(_) => None,
             })?,
             Err(reason) => return Some(Packet::Refused { reason }),
         };
-        let mut answer = self.packet(&greeted);
-        if let Packet::Greeting { nodes, .. } = &mut answer {
+        let mut answer = self.packet(&own);
+        if let Packet::Handshake { nodes, .. } = &mut answer {
             // Nodes of the first release with clusters understand no names.
             for (text, node) in nodes.iter_mut().zip(&self.nodes) {
                 if let Ok(Ok(address)) = timeout(NAME_FOUND_WITHIN, node.find()).await {
@@ -253,8 +255,8 @@ impl Founder {
         Some(answer)
     }
 
-    fn greeted(&self, packet: Packet) -> Result<Vec<BootstrapAction>, String> {
-        let Packet::Greeting { from, nodes, founding } = packet else { return Ok(Vec::new()) };
+    fn received(&self, packet: Packet) -> Result<Vec<BootstrapAction>, String> {
+        let Packet::Handshake { from, nodes, founding } = packet else { return Ok(Vec::new()) };
         let is_founded = founding.is_some() || self.machine.borrow().founding().is_some();
         if !is_founded && nodes.is_empty() {
             // The other node wants to join. It asks again.
@@ -263,11 +265,11 @@ impl Founder {
         let list = (1..).zip(&nodes).map(|(node, _)| node).collect();
         let founding =
             founding.map(|(cluster, voters)| Founding { cluster, voters: voters.into_iter().collect() });
-        let greeted = match is_founded || self.addresses() == nodes {
-            true => self.machine.borrow_mut().greeted(Greeting { from, list, founding }),
+        let actions = match is_founded || self.addresses() == nodes {
+            true => self.machine.borrow_mut().received(Handshake { from, list, founding }),
             false => Err(BootstrapError::DifferentList(from.node)),
         };
-        greeted.map_err(|error| self.explain(error, from, &nodes))
+        actions.map_err(|error| self.explain(error, from, &nodes))
     }
 
     fn explain(&self, error: BootstrapError, from: Voter, nodes: &[String]) -> String {
@@ -299,7 +301,7 @@ impl Founder {
         let (file, heard, security) = (file.clone(), heard.clone(), Rc::clone(&self.security));
         spawn(async move {
             let answer = ask_member(&address, &file, &security).await;
-            if let Some(answer @ Packet::Greeting { founding: Some((cluster, _)), .. }) = answer
+            if let Some(answer @ Packet::Handshake { founding: Some((cluster, _)), .. }) = answer
                 && cluster == call.cluster
             {
                 reached("emptied node called back a member");
@@ -313,19 +315,19 @@ impl Founder {
         self.nodes.iter().map(NodeAddress::to_string).collect()
     }
 
-    fn packet(&self, greeting: &Greeting) -> Packet {
-        let founding = greeting.founding.as_ref();
-        Packet::Greeting {
-            from: greeting.from,
+    fn packet(&self, handshake: &Handshake) -> Packet {
+        let founding = handshake.founding.as_ref();
+        Packet::Handshake {
+            from: handshake.from,
             nodes: self.addresses(),
             founding: founding.map(|founding| (founding.cluster, founding.voters.iter().collect())),
         }
     }
 
-    /// A lost greeting is sent again.
-    fn greet(&self, node: NodeId, greeting: &Greeting, heard: &mailbox::Sender<Packet>) {
+    /// A lost handshake is sent again.
+    fn send_handshake(&self, node: NodeId, handshake: &Handshake, heard: &mailbox::Sender<Packet>) {
         let Some(address) = self.nodes.get(node as usize - 1).cloned() else { return };
-        let (packet, heard, silent) = (self.packet(greeting), heard.clone(), Rc::clone(&self.silent));
+        let (packet, heard, silent) = (self.packet(handshake), heard.clone(), Rc::clone(&self.silent));
         let security = Rc::clone(&self.security);
         spawn(async move {
             match timeout(PEER_CONNECT_WITHIN, exchange(&address, &packet, &security)).await {
@@ -354,7 +356,7 @@ impl Call {
     }
 
     /// Logs why this node founds no cluster. A first call is normal: the founder of a new cluster may call
-    /// before its greeting has arrived.
+    /// before its handshake has arrived.
     fn explain(&self, node: NodeId, is_repeated: bool) {
         let at = self.address.as_ref().map(|address| format!(" at {address}")).unwrap_or_default();
         let call = format!("node {node}{at} calls this node as a member of cluster {:032x}", self.cluster);
@@ -379,22 +381,22 @@ fn is_due(said_at: &mut Option<ringlog_reactor::Instant>) -> bool {
 
 /// Asks a node for its cluster. `None`: it does not answer, or does not know one.
 async fn ask_member(address: &NodeAddress, file: &QuorumFile, security: &Security) -> Option<Packet> {
-    let question = Packet::Greeting { from: file.me(), nodes: Vec::new(), founding: None };
-    timeout(PEER_CONNECT_WITHIN, exchange(address, &question, security)).await.ok()?.ok().flatten()
+    let request = Packet::Handshake { from: file.me(), nodes: Vec::new(), founding: None };
+    timeout(PEER_CONNECT_WITHIN, exchange(address, &request, security)).await.ok()?.ok().flatten()
 }
 
-/// Sends a greeting. Only a node that knows its cluster answers.
+/// Sends a handshake. Only a node that knows its cluster answers.
 async fn exchange(
     address: &NodeAddress,
-    greeting: &Packet,
+    handshake: &Packet,
     security: &Security,
 ) -> io::Result<Option<Packet>> {
     let stream = Stream::connect(address.find().await?, security.node().connector()).await?;
-    stream.send(vec![greeting.encode(0).into()]).await?;
+    stream.send(vec![handshake.encode(0).into()]).await?;
     Ok(read_first(&stream).await.ok())
 }
 
-/// Receives greetings, and the calls for node `me`, until the cluster exists.
+/// Receives handshakes, and the calls for node `me`, until the cluster exists.
 async fn accept(
     listener: Rc<Listener>,
     (me, heard, calls): (NodeId, mailbox::Sender<Packet>, Calls),
@@ -420,8 +422,8 @@ async fn accept(
                     }
                 }
                 // A reminder is for the first node only.
-                Ok(Ok(Packet::Greeting { founding: Some(_), .. })) if me != FOUNDER => {}
-                Ok(Ok(greeting @ Packet::Greeting { .. })) => drop(heard.try_send(greeting)),
+                Ok(Ok(Packet::Handshake { founding: Some(_), .. })) if me != FOUNDER => {}
+                Ok(Ok(handshake @ Packet::Handshake { .. })) => drop(heard.try_send(handshake)),
                 _ => {}
             }
         })

@@ -17,7 +17,7 @@ use ringlog_replication::notice::Severity;
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
-use ringlog_replication::report::Inquiry;
+use ringlog_replication::report::NodeRequest;
 
 use crate::quorum::Quorum;
 
@@ -166,7 +166,7 @@ impl Quorum {
     pub(crate) async fn hand_over_at(&self, node: NodeId, partitions: Vec<PartitionId>) {
         let replicas = &self.parts.replicas;
         let within = HELD_BACK_FOR / 2 + 3 * replicas.round_trip();
-        let _ = timeout(within, replicas.inquire(node, Inquiry::HandOver(partitions))).await;
+        let _ = timeout(within, replicas.send_node_request(node, NodeRequest::HandOver(partitions))).await;
     }
 
     fn full_nodes(&self) -> Vec<NodeId> {

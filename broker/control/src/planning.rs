@@ -9,7 +9,7 @@ use ringlog_reactor::{Workers, boxed, now};
 use ringlog_replication::cluster::placement::{self, Disk, Move, Usage};
 use ringlog_replication::cluster::state::Cluster;
 use ringlog_replication::quorum::voter::NodeId;
-use ringlog_replication::report::{Inquiry, NodeUsage};
+use ringlog_replication::report::{NodeRequest, NodeUsage};
 
 use crate::quorum::Quorum;
 
@@ -65,7 +65,8 @@ impl Quorum {
     #[boxed]
     pub async fn fresh_usage(&self) -> Arc<Usage> {
         let nodes = Vec::from_iter(self.cluster().nodes.keys().copied());
-        let ask = async |node| Some((node, self.parts.replicas.inquire(node, Inquiry::Usage).await?));
+        let ask =
+            async |node| Some((node, self.parts.replicas.send_node_request(node, NodeRequest::Usage).await?));
         let answers = join_all(nodes.into_iter().map(ask)).await;
         let weigh = |cluster: &Cluster| {
             let decoded = |(node, answer): (NodeId, Vec<u8>)| Some((node, NodeUsage::decode(&answer).ok()?));

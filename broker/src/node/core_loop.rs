@@ -54,17 +54,17 @@ impl Core {
         match message {
             CoreMessage::Forwarding(message) => (self.forwarding.0)(message),
             CoreMessage::Work(work) => work(&self.offers),
-            CoreMessage::Asked { question, done } => {
+            CoreMessage::TransactionRequest { request, done } => {
                 reply_later(
                     done,
-                    node_requests::answer(ByBroker, self.offers.get(), self.offers.get(), question),
+                    node_requests::answer(ByBroker, self.offers.get(), self.offers.get(), request),
                 );
             }
-            CoreMessage::Errand { errand, done } => {
-                reply_later(done, answers::answer(ByBroker, self.offers.get(), errand))
+            CoreMessage::QueueRequest { request, done } => {
+                reply_later(done, answers::answer(ByBroker, self.offers.get(), request))
             }
-            CoreMessage::Inquiry { inquiry, done } => {
-                reply_later(done, replication::answer(self.shard.clone(), inquiry))
+            CoreMessage::NodeRequest { request, done } => {
+                reply_later(done, replication::answer(self.shard.clone(), request))
             }
             CoreMessage::Topics { change, done } => {
                 let shard = self.shard.clone();

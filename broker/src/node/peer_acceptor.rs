@@ -57,8 +57,8 @@ impl Host {
         }
         match timeout(HANDSHAKE_WITHIN, read_first(&stream)).await {
             Ok(Ok(Packet::Hello(hello))) => self.greeted(stream, hello).await,
-            Ok(Ok(greeting @ Packet::Greeting { .. })) => {
-                if let Some(answer) = self.founder.answer(greeting).await {
+            Ok(Ok(handshake @ Packet::Handshake { .. })) => {
+                if let Some(answer) = self.founder.answer(handshake).await {
                     let _ = timeout(HANDSHAKE_WITHIN, stream.send(vec![answer.encode(0).into()])).await;
                 }
             }
@@ -123,7 +123,7 @@ impl Host {
                 Ok(Ok(Opening::InnerClient(client))) => {
                     return self.serve_inner(stream, checked.map(|()| (hello, client))).await;
                 }
-                Ok(Ok(Opening::Question(question))) if checked.is_ok() => {
+                Ok(Ok(Opening::ConsoleRequest(question))) if checked.is_ok() => {
                     let _sent = timeout(HANDSHAKE_WITHIN, self.answer(stream, hello, question)).await;
                     return;
                 }

@@ -19,7 +19,7 @@ use ringlog_broker_offsite::remote::requests;
 use ringlog_reactor::{now, sleep, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::Cluster;
-use ringlog_replication::report::Inquiry;
+use ringlog_replication::report::NodeRequest;
 use ringlog_storage::{Health, Store};
 
 /// Handles a message about the cluster.
@@ -82,12 +82,12 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
 }
 
 /// Answers another node, or the quorum of this one. It runs on shard 0.
-pub(super) async fn answer(shard: Rc<Shard>, inquiry: Inquiry) -> Vec<u8> {
-    let partitions = match inquiry {
-        Inquiry::Usage => return usage::of_node(ByBroker, &shard).await.encode(),
-        Inquiry::Mirrors => return reports::of_node(ByBroker, &shard).await,
-        Inquiry::Remote(question) => return requests::of_node(ByBroker, &shard, &question).await,
-        Inquiry::HandOver(partitions) => Vec::from_iter(partitions.into_iter().map(stored_id)),
+pub(super) async fn answer(shard: Rc<Shard>, request: NodeRequest) -> Vec<u8> {
+    let partitions = match request {
+        NodeRequest::Usage => return usage::of_node(ByBroker, &shard).await.encode(),
+        NodeRequest::Mirrors => return reports::of_node(ByBroker, &shard).await,
+        NodeRequest::Remote(json) => return requests::of_node(ByBroker, &shard, &json).await,
+        NodeRequest::HandOver(partitions) => Vec::from_iter(partitions.into_iter().map(stored_id)),
     };
     let hand_over = |core| {
         let partitions = partitions.clone();

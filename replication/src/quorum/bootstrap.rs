@@ -3,7 +3,7 @@
 //! Each node is started with the same list of nodes. The node with the lowest number founds the cluster, when
 //! it has heard from every node of the list that its data folder is empty and its list is the same. The other
 //! nodes accept that founding. Nodes that joined an earlier cluster are not in the list, so the caller first
-//! listens for them, and only sends [`Bootstrap::greetings`] meanwhile.
+//! listens for them, and only sends [`Bootstrap::handshakes`] meanwhile.
 //!
 //! # Invariants
 //! - A data folder accepts one founding and keeps it. A node that has accepted one offers it to others, and
@@ -31,7 +31,7 @@ pub struct Founding {
 /// What a node sends to all other nodes of its list at each tick, until it has a founding. After that, it
 /// sends this only as an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Greeting {
+pub struct Handshake {
     /// The sender.
     pub from: Voter,
     /// The nodes in the sender's list.
@@ -55,8 +55,8 @@ pub enum BootstrapAction {
     /// Write the founding into the data folder, and call [`Bootstrap::persisted`] when it is on stable
     /// storage.
     Persist(Founding),
-    /// Send the greeting to this node of the list.
-    Greet(NodeId, Greeting),
+    /// Send the handshake to this node of the list.
+    Send(NodeId, Handshake),
 }
 
 /// The state machine of a node that was started with an empty data folder and a list of nodes.
@@ -93,24 +93,24 @@ impl Bootstrap {
         if self.founding.is_none() && is_founder && has_heard_all {
             return self.take(Founding { cluster: draw, voters: self.heard.values().copied().collect() });
         }
-        self.greetings()
+        self.handshakes()
     }
 
     /// What [`Bootstrap::tick`] sends, for a node that must not found a cluster yet.
-    pub fn greetings(&self) -> Vec<BootstrapAction> {
+    pub fn handshakes(&self) -> Vec<BootstrapAction> {
         if self.founding.is_some() {
             return Vec::new();
         }
         let others = self.list.iter().filter(|node| **node != self.me.node);
-        others.map(|node| BootstrapAction::Greet(*node, self.greeting())).collect()
+        others.map(|node| BootstrapAction::Send(*node, self.handshake())).collect()
     }
 
-    /// Handles a greeting from another node.
+    /// Handles a handshake from another node.
     ///
     /// # Errors
     /// See [`BootstrapError`].
-    pub fn greeted(&mut self, greeting: Greeting) -> Result<Vec<BootstrapAction>, BootstrapError> {
-        let Greeting { from, list, founding } = greeting;
+    pub fn received(&mut self, handshake: Handshake) -> Result<Vec<BootstrapAction>, BootstrapError> {
+        let Handshake { from, list, founding } = handshake;
         if from.node == self.me.node {
             return if from == self.me { Ok(Vec::new()) } else { Err(BootstrapError::NodeIdTaken) };
         }
@@ -118,7 +118,7 @@ impl Bootstrap {
             // The founding may be offered only when it is on stable storage, so that this node cannot forget
             // it.
             let may_offer = self.founding().is_some() && founding.is_none();
-            let offer = may_offer.then(|| BootstrapAction::Greet(from.node, self.greeting()));
+            let offer = may_offer.then(|| BootstrapAction::Send(from.node, self.handshake()));
             return Ok(offer.into_iter().collect());
         }
         match founding {
@@ -147,8 +147,8 @@ impl Bootstrap {
         vec![BootstrapAction::Persist(founding)]
     }
 
-    fn greeting(&self) -> Greeting {
+    fn handshake(&self) -> Handshake {
         let founding = self.founding().cloned();
-        Greeting { from: self.me, list: self.list.clone(), founding }
+        Handshake { from: self.me, list: self.list.clone(), founding }
     }
 }

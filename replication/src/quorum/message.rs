@@ -19,7 +19,7 @@ pub enum Message {
     },
     /// The answer to [`Message::AskPreVote`].
     PreVote {
-        /// The epoch of the question.
+        /// The epoch of the request.
         epoch: Epoch,
         /// Whether the sender would vote for the receiver.
         granted: bool,
@@ -33,7 +33,7 @@ pub enum Message {
     },
     /// The answer to [`Message::AskVote`].
     Vote {
-        /// The epoch of the question.
+        /// The epoch of the request.
         epoch: Epoch,
         /// Whether the sender has voted for the receiver.
         granted: bool,

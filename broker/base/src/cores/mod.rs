@@ -16,10 +16,10 @@ use ringlog_reactor::{boxed, mailbox, oneshot, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::settings::Settings;
 use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId};
-use ringlog_replication::errand::Errand;
 use ringlog_replication::introduction::Introduction;
-use ringlog_replication::packet::{Decision, Question};
-use ringlog_replication::report::Inquiry;
+use ringlog_replication::packet::{Decision, TransactionRequest};
+use ringlog_replication::queue_request::QueueRequest;
+use ringlog_replication::report::NodeRequest;
 use ringlog_security::access::Access;
 use ringlog_storage::{FolderTurn, PreviousGeneration, RecoveryError, RecoverySummary, StoreError};
 
@@ -125,11 +125,11 @@ pub enum CoreMessage {
     /// One step of a change to a topic.
     Topics { change: TopicChange, done: ReplyTo<()> },
     /// Answer another node about a transaction, with Kafka's number of an error, or 0.
-    Asked { question: Question, done: oneshot::Sender<i16> },
-    /// Do an errand of another node for the queues of this shard.
-    Errand { errand: Errand, done: oneshot::Sender<String> },
-    /// Answer an inquiry about the whole node; only for the controller's shard.
-    Inquiry { inquiry: Inquiry, done: oneshot::Sender<Vec<u8>> },
+    TransactionRequest { request: TransactionRequest, done: oneshot::Sender<i16> },
+    /// Handle a request of another node for the queues of this shard.
+    QueueRequest { request: QueueRequest, done: oneshot::Sender<String> },
+    /// Answer a request about the whole node; only for the controller's shard.
+    NodeRequest { request: NodeRequest, done: oneshot::Sender<Vec<u8>> },
     /// About the cluster of this node.
     OfCluster(ClusterMessage),
     /// Finish all commits, write a checkpoint, and stop.

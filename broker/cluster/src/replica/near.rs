@@ -13,7 +13,7 @@ use ringlog_replication::quorum::voter::{Epoch, NodeId};
 use ringlog_replication::report::ReportPacket;
 use ringlog_storage::{Partition, PartitionId};
 
-use super::inquiries::send;
+use super::node_requests::send;
 use super::replicas::Replicas;
 use super::role::{Leads, Role, cluster_id};
 use super::session::Session;

@@ -1,111 +1,71 @@
-//! Asks other nodes about transactions, and answers them.
-//!
-//! A question goes to the shard that owns a partition, on the node that leads it. There it is a message like
-//! one of that node's own cores.
+//! Asks whole nodes for their disks and mirrors, and answers them. Both sides are on shard 0.
 
 use std::rc::Rc;
 
-use ringlog_broker_base::cores::CoreMessage;
-use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
-use ringlog_reactor::{now, oneshot, sleep, spawn, timeout};
-use ringlog_replication::cluster::state::Cluster;
-use ringlog_replication::packet::{Packet, Question};
+use ringlog_broker_base::cores::{CoreMessage, HOME_SHARD};
+use ringlog_broker_base::limits::{HAND_OVER_CHECKED_EVERY, NODE_REQUEST_WITHIN};
+use ringlog_reactor::{oneshot, sleep, spawn, timeout};
+use ringlog_replication::backlog::ENVELOPE;
+use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::NodeId;
-use ringlog_storage::PartitionId;
+use ringlog_replication::report::{NodeRequest, ReportPacket};
 
+use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
-use super::role::cluster_id;
+use super::role::stored_id;
 use super::session::Session;
 
-/// The errors of these answers have Kafka's numbers. Another node leads the partition.
-pub const NOT_LEADER: i16 = 6;
-/// Another coordinator has replaced the one that asks.
-pub const FENCED_COORDINATOR: i16 = 52;
-
 impl Replicas {
-    /// The node that leads a partition.
-    pub fn leader_of(&self, id: PartitionId) -> Option<NodeId> {
-        self.cluster.borrow().partitions.get(&cluster_id(id)).and_then(|partition| partition.leader)
-    }
-
-    /// Waits for a session with the leader of a partition, which is another node.
-    pub(super) async fn session_to_leader(&self, partition: PartitionId) -> Option<Rc<Session>> {
-        let until = now() + DECIDED_WITHIN;
-        loop {
-            // This node may be elected while it waits.
-            let leader = self.leader_of(partition).filter(|leader| *leader != self.identity.me.node)?;
-            self.need_session(leader, partition);
-            match self.session_to(leader, partition) {
-                None if now() <= until => sleep(PEER_RETRY_AFTER).await,
-                session => return session,
-            }
+    /// Asks a node, which may be this one. `None`: it does not run or answer, or the feature level is too
+    /// low.
+    pub async fn send_node_request(&self, node: NodeId, request: NodeRequest) -> Option<Vec<u8>> {
+        if self.cluster().level < levels::SITES || !self.cluster().is_active(node) {
+            return None;
         }
-    }
-
-    /// Asks the leader of a partition, which is another node.
-    ///
-    /// # Errors
-    /// The number of the leader's error, or [`NOT_LEADER`] if there is no answer.
-    pub async fn ask(&self, partition: PartitionId, question: Question) -> Result<(), i16> {
-        let until = now() + DECIDED_WITHIN;
-        let session = self.session_to_leader(partition).await.ok_or(NOT_LEADER)?;
-        let (done, mut answer) = oneshot::channel();
-        let open = self.questions.begin(done);
-        session.send(&Packet::Ask { number: open.number, question });
-        while now() < until && !session.has_ended() {
-            if let Ok(Some(error)) = timeout(PEER_RETRY_AFTER, &mut answer).await {
-                return if error == 0 { Ok(()) } else { Err(error) };
+        let ask = async {
+            if node == self.identity.me.node {
+                return self.answer_here(request).await;
             }
-        }
-        Err(NOT_LEADER)
-    }
-
-    /// Lets this shard answer another node.
-    pub(super) fn answer(&self, session: &Rc<Session>, number: u64, question: Question) {
-        let (cores, session) = (self.cores.clone(), Rc::clone(session));
-        let refusal = refusal_of(&question, &self.cluster.borrow());
-        spawn(async move {
-            let error = match refusal {
-                Some(error) => error,
-                None => {
-                    let (done, answer) = oneshot::channel();
-                    cores.send(cores.own(), CoreMessage::Asked { question, done }).await;
-                    answer.await.unwrap_or(NOT_LEADER)
+            self.need_session(node, METADATA_PARTITION);
+            let session = loop {
+                match self.session_with(node) {
+                    Some(session) => break session,
+                    None => sleep(10 * HAND_OVER_CHECKED_EVERY).await,
                 }
             };
-            session.send(&Packet::Answered { number, error });
-        })
-        .detach();
-    }
-}
-
-/// A coordinator that another one has replaced must not end a transaction: its producer may have begun the
-/// next one.
-fn refusal_of(question: &Question, cluster: &Cluster) -> Option<i16> {
-    let Question::End { coordinator, coordinator_epoch, .. } = question else { return None };
-    let log = cluster.partitions.get(coordinator)?;
-    (log.leader_epoch > *coordinator_epoch).then_some(FENCED_COORDINATOR)
-}
-
-#[cfg(test)]
-mod tests {
-    use ringlog_replication::cluster::state::{Partition, PartitionId};
-
-    use super::*;
-
-    #[test]
-    fn a_replaced_coordinator_ends_no_transaction() {
-        let (partition, coordinator) =
-            (PartitionId { topic: 1, index: 0 }, PartitionId { topic: 2, index: 7 });
-        let mut cluster = Cluster::default();
-        cluster.partitions.insert(coordinator, Partition { leader_epoch: 5, ..Partition::default() });
-        let refusal = |coordinator_epoch| {
-            let (producer, epoch, is_commit) = (7, 1, true);
-            let end = Question::End { partition, producer, epoch, coordinator, coordinator_epoch, is_commit };
-            refusal_of(&end, &cluster)
+            let (done, answer) = oneshot::channel();
+            let open = self.node_requests.begin(done);
+            send(&session, &ReportPacket::Ask(open.number, request));
+            answer.await
         };
-        assert_eq!(refusal(4), Some(FENCED_COORDINATOR));
-        // This node may not know a new coordinator yet.
-        assert_eq!((refusal(5), refusal(6)), (None, None));
+        timeout(NODE_REQUEST_WITHIN, ask).await.ok().flatten()
     }
+
+    async fn answer_here(&self, request: NodeRequest) -> Option<Vec<u8>> {
+        let (done, answer) = oneshot::channel();
+        self.cores.send(HOME_SHARD, CoreMessage::NodeRequest { request, done }).await;
+        answer.await
+    }
+
+    /// Handles the payload of an envelope, if it is a report.
+    pub(super) fn received_report(self: &Rc<Self>, session: &Rc<Session>, payload: &[u8]) {
+        match ReportPacket::decode(payload) {
+            Ok(Some(ReportPacket::Ask(number, request))) => {
+                let (this, session) = (Rc::clone(self), Rc::clone(session));
+                let answer = async move {
+                    if let Some(answer) = this.answer_here(request).await {
+                        send(&session, &ReportPacket::Answered(number, answer));
+                    }
+                };
+                spawn(answer).detach();
+            }
+            Ok(Some(ReportPacket::Answered(number, answer))) => self.node_requests.answered(number, answer),
+            Ok(Some(ReportPacket::HasReaders(id))) => self.follower_has_readers(session, stored_id(id)),
+            Ok(None) | Err(_) => {}
+        }
+    }
+}
+
+pub(super) fn send(session: &Session, packet: &ReportPacket) {
+    session.send_batches(&ENVELOPE, vec![packet.encode().into()]);
 }

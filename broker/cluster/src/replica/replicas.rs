@@ -115,8 +115,8 @@ pub struct Replicas {
     pub(super) probes: Questions<()>,
     pub(super) questions: Questions<i16>,
     pub(super) backlog_questions: Questions<Vec<Option<Backlog>>>,
-    pub(super) errands: Questions<String>,
-    pub(super) inquiries: Questions<Vec<u8>>,
+    pub(super) queue_requests: Questions<String>,
+    pub(super) node_requests: Questions<Vec<u8>>,
     /// How many nodes send a backlog to each other one, and when they were counted.
     pub(super) senders: RefCell<(BTreeMap<NodeId, usize>, Option<Instant>)>,
     pub(super) changes: RefCell<Changes>,
@@ -186,8 +186,8 @@ impl Replicas {
             probes: Questions::default(),
             questions: Questions::default(),
             backlog_questions: Questions::default(),
-            errands: Questions::default(),
-            inquiries: Questions::default(),
+            queue_requests: Questions::default(),
+            node_requests: Questions::default(),
             senders: RefCell::default(),
             changes: RefCell::default(),
             cores,
@@ -303,13 +303,13 @@ impl Replicas {
                 let Some(replica) = self.replica(stored_id(partition)) else { return };
                 self.append(&replica, attachment, (high_watermark, start), is_awaited, &payload).await;
             }
-            Packet::Ask { number, question } => self.answer(session, number, question),
+            Packet::Ask { number, request } => self.answer_transaction_request(session, number, request),
             packet if packet == ENVELOPE => {
                 self.received_backlogs(session, &payload);
                 if !mutant("notices-unknown") {
                     self.received_notice(session, &payload);
                 }
-                self.received_errand(session, &payload);
+                self.received_queue_packet(session, &payload);
                 self.received_report(session, &payload);
                 self.received_remote_part(session, &payload);
             }
@@ -319,7 +319,8 @@ impl Replicas {
                     log.received(session, packet);
                 }
             }
-            Packet::Hello(_) | Packet::Welcome { .. } | Packet::Refused { .. } | Packet::Greeting { .. } => {}
+            Packet::Hello(_) | Packet::Welcome { .. } | Packet::Refused { .. } | Packet::Handshake { .. } => {
+            }
         }
     }
 

@@ -13,7 +13,7 @@ use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::limits::DEFAULT_MAX_BATCH_BYTES;
 use ringlog_reactor::{boxed, sleep};
 use ringlog_replication::levels;
-use ringlog_replication::packet::Question;
+use ringlog_replication::packet::TransactionRequest;
 use serde::Serialize;
 
 use super::append::{acknowledged, append_own};
@@ -69,7 +69,7 @@ async fn store(shard: &Shard, batch: Bytes) -> Result<(), ErrorKind> {
     let (owner, partition) = locate(shard, AUDIT_TOPIC, 0)?;
     match elsewhere(shard, partition) {
         Some(replicas) => replicas
-            .ask(partition, Question::Audit { batch: batch.into() })
+            .send_transaction_request(partition, TransactionRequest::Audit { batch: batch.into() })
             .await
             .map_err(|_| ErrorKind::NotLeader),
         None => shard

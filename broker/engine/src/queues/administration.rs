@@ -17,8 +17,8 @@ use ringlog_reactor::{boxed, random_u64};
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::PartitionId;
 
-use super::errands::{self, Done, Task, everywhere, unless_offline};
 use super::error::QueueError;
+use super::requests::{self, Done, Task, everywhere, unless_offline};
 use crate::coordinators::registry::is_valid;
 use crate::ops::access::{Allowed, check};
 use crate::ops::entries::catch_up;
@@ -54,7 +54,7 @@ pub async fn create(
         .await?;
         shard.security().audit.changed(caller, "create", Resource::group(*group));
     }
-    let outcomes = errands::run(shard, *group, &everywhere(shard, &[id], &Task::Begin)).await;
+    let outcomes = requests::run(shard, *group, &everywhere(shard, &[id], &Task::Begin)).await;
     // One partition that cannot be written must not keep a worker from the others.
     let is_final = |error: &QueueError| is_new || error.0 == ErrorKind::UnknownGroup;
     outcomes.into_iter().filter_map(Result::err).find(is_final).map_or(Ok(()), Err)
@@ -159,7 +159,7 @@ pub async fn alter(
     .await?;
     shard.security().audit.changed(caller, "alter-configs", Resource::group(*group));
     // A leader that does not answer follows when it has the change.
-    errands::run(shard, *group, &everywhere(shard, &topics_of(shard, *group), &Task::CountWorkers)).await;
+    requests::run(shard, *group, &everywhere(shard, &topics_of(shard, *group), &Task::CountWorkers)).await;
     Ok(())
 }
 
@@ -232,7 +232,7 @@ async fn remove(shard: &Shard, caller: &Caller, group: &str, topic: Option<u64>)
 
 async fn refuse_workers(shard: &Shard, group: &str, topics: &[u64]) -> Result<(), QueueError> {
     // A queue whose state cannot be read has no workers, and can be deleted.
-    let counts = errands::run(shard, group, &everywhere(shard, topics, &Task::CountWorkers)).await;
+    let counts = requests::run(shard, group, &everywhere(shard, topics, &Task::CountWorkers)).await;
     match counts.iter().any(|count| matches!(count, Ok(Done::Count(1..)))) {
         true => Err(QueueError(
             ErrorKind::GroupInUse,
@@ -279,6 +279,6 @@ pub(super) async fn in_partitions(
     group: &str,
     tasks: &[(PartitionId, Task)],
 ) -> Result<Vec<Done>, QueueError> {
-    let outcomes = errands::run(shard, group, tasks).await;
+    let outcomes = requests::run(shard, group, tasks).await;
     tasks.iter().zip(outcomes).map(|((id, _), outcome)| unless_offline(shard, *id, outcome)).collect()
 }

@@ -1,4 +1,4 @@
-//! Does the tasks of an errand, on the core that leads their partitions.
+//! Does the tasks of a request, on the core that leads their partitions.
 
 use std::rc::Rc;
 
@@ -9,14 +9,14 @@ use ringlog_broker_base::limits::DECIDED_WITHIN;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_queue::Holdup;
 use ringlog_reactor::{boxed, timeout};
-use ringlog_replication::errand::Errand;
+use ringlog_replication::queue_request::QueueRequest;
 use ringlog_storage::PartitionId;
 
 use super::copied::copy_start;
-use super::errands::{Described, Done, Measure, Outcome, Task, Tasks, encode};
 use super::error::QueueError;
 use super::live::LiveQueue;
 use super::registry::Queues;
+use super::requests::{Described, Done, Measure, Outcome, Task, Tasks, encode};
 use crate::coordinators::groups::coordinator::GroupCoordinator;
 use crate::coordinators::registry::Coordinators;
 use crate::ops::append::{acknowledged, append_own};
@@ -24,10 +24,10 @@ use crate::ops::error::ErrorKind;
 use crate::ops::owners::led;
 use crate::shard::state::Shard;
 
-/// The results of an errand. It is empty if nothing was done.
+/// The results of a request. It is empty if nothing was done.
 #[boxed]
-pub async fn answer(_: ByBroker, queues: Rc<Queues>, errand: Errand) -> String {
-    let Ok(tasks) = serde_json::from_str::<Tasks>(&errand.tasks) else { return String::new() };
+pub async fn answer(_: ByBroker, queues: Rc<Queues>, request: QueueRequest) -> String {
+    let Ok(tasks) = serde_json::from_str::<Tasks>(&request.tasks) else { return String::new() };
     if let Some(offset) = tasks.applied {
         let has_applied =
             async move |home: Rc<Shard>| timeout(DECIDED_WITHIN, home.quorum()?.applied(offset)).await.ok();
@@ -35,7 +35,7 @@ pub async fn answer(_: ByBroker, queues: Rc<Queues>, errand: Errand) -> String {
             return String::new();
         }
     }
-    let batch = Bytes::from(errand.batch);
+    let batch = Bytes::from(request.batch);
     encode(join_all(tasks.iter().map(|(id, task)| run(&queues, id, &tasks.group, task, &batch))).await)
 }
 

@@ -18,9 +18,9 @@ use ringlog_storage::PartitionId;
 use super::administration::{
     change, check_dead_letters, check_name, check_no_consumer_group, in_partitions, known, topics_of,
 };
-use super::errands::{Done, Outcome, Task};
 use super::error::QueueError;
 use super::partition::PartitionQueues;
+use super::requests::{Done, Outcome, Task};
 use crate::ops::error::ErrorKind;
 use crate::shard::state::Shard;
 

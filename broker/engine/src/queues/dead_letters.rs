@@ -16,10 +16,10 @@ use ringlog_queue::{Cause, Letter};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{sleep, spawn, wall_clock_ms};
 
-use super::errands::{self, unless_offline};
 use super::error::QueueError;
 use super::live::LiveQueue;
 use super::records::header_of;
+use super::requests::{self, unless_offline};
 
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::{named, place};
@@ -94,7 +94,7 @@ async fn store(shard: &Shard, queue: &LiveQueue, target: &str, letter: Letter) -
     let batch = batch_of(queue, letter, record, limit)?;
     // The next leader stores the letter, if this one has been replaced during the read.
     queue.check_running()?;
-    unless_offline(shard, id, errands::append(shard, id, &batch).await).map(drop)
+    unless_offline(shard, id, requests::append(shard, id, &batch).await).map(drop)
 }
 
 /// The batch with a dead record, if its letter is to have a copy and the log still has it.

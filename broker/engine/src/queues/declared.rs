@@ -17,9 +17,9 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{boxed, random_u64};
 
 use super::administration::{change, in_partitions, refuse_consumer_group, topics_of};
-pub use super::errands::Measure;
-use super::errands::{Done, Task, everywhere};
 use super::error::QueueError;
+pub use super::requests::Measure;
+use super::requests::{Done, Task, everywhere};
 use crate::ops::access::Allowed;
 use crate::ops::error::{ErrorKind, TopicError};
 use crate::ops::owners::named;

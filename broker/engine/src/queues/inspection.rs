@@ -10,10 +10,10 @@ use ringlog_reactor::boxed;
 use ringlog_reactor::cold::ColdSort;
 
 use super::administration::{known, topics_of};
-pub use super::errands::Described;
-use super::errands::{self, Done, Task, everywhere, unless_offline};
 use super::error::QueueError;
 use super::registry::Queues;
+pub use super::requests::Described;
+use super::requests::{self, Done, Task, everywhere, unless_offline};
 use crate::ops::access::{Allowed, may};
 use crate::ops::entries::catch_up;
 use crate::ops::permissions::to;
@@ -68,7 +68,7 @@ pub async fn describe(
     known(shard, *group)?;
     let tasks = everywhere(shard, &topics_of(shard, *group), &Task::Describe);
     let mut all = Vec::new();
-    for ((id, _), outcome) in tasks.iter().zip(errands::run(shard, *group, &tasks).await) {
+    for ((id, _), outcome) in tasks.iter().zip(requests::run(shard, *group, &tasks).await) {
         let Some(topic) = shard.topics().borrow().find(id.topic).map(|topic| topic.name.clone()) else {
             continue;
         };

@@ -4,8 +4,8 @@
 //! A record: `Worker::next` → `LiveQueue::scan` → the machine → `Records::read` → the client. Its outcome:
 //! `Worker::settle` → `LiveQueue::change` → `PartitionQueues::store` → `SettleSink::stored`.
 //!
-//! `administration`, `copied`, `declared`, `inspection` and `revival` run on any core. They send `errands` to
-//! the cores that lead the partitions, on this node or on others, where `answers` does them.
+//! `administration`, `copied`, `declared`, `inspection` and `revival` run on any core. They send `requests`
+//! to the cores that lead the partitions, on this node or on others, where `answers` handles them.
 
 pub mod administration;
 mod agenda;
@@ -14,7 +14,6 @@ mod consumers;
 pub mod copied;
 mod dead_letters;
 pub mod declared;
-mod errands;
 pub mod error;
 pub mod inspection;
 mod line;
@@ -22,6 +21,7 @@ mod live;
 mod partition;
 mod records;
 pub mod registry;
+mod requests;
 mod restoring;
 pub mod revival;
 mod scanning;

@@ -8,8 +8,8 @@ use ringlog_security::access::Resource;
 use ringlog_storage::PartitionId;
 
 use super::administration::{in_partitions, topic_with_queue};
-use super::errands::{Done, Task};
 use super::error::QueueError;
+use super::requests::{Done, Task};
 use crate::ops::access::Allowed;
 use crate::ops::permissions::to;
 use crate::shard::state::Shard;

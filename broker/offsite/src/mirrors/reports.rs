@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::boxed;
-use ringlog_replication::report::Inquiry;
+use ringlog_replication::report::NodeRequest;
 
 use super::definition::Mirror;
 use super::progress::{PartitionProgress, Progress};
@@ -41,7 +41,9 @@ impl Reports {
     pub async fn collect(shard: &Shard) -> Reports {
         let Some(replicas) = shard.replicas() else { return Reports(of_shards(shard).await) };
         let nodes = Vec::from_iter(replicas.cluster().nodes.keys().copied());
-        let answers = join_all(nodes.into_iter().map(|node| replicas.inquire(node, Inquiry::Mirrors))).await;
+        let answers =
+            join_all(nodes.into_iter().map(|node| replicas.send_node_request(node, NodeRequest::Mirrors)))
+                .await;
         let decoded = answers
             .into_iter()
             .flatten()

@@ -35,11 +35,11 @@ pub async fn supervise(run: Rc<Run>) {
     while run.is_current() {
         let decider = run.shard.decider();
         let stage = run.mirror.stage;
-        if decider.is_in_charge() {
+        if decider.is_controller() {
             decider.catch_up().await;
         }
         let step = match stage {
-            _ if !decider.is_in_charge() || !run.is_in_settings() => {
+            _ if !decider.is_controller() || !run.is_in_settings() => {
                 [Part::Topics, Part::Acls].into_iter().for_each(|part| run.note(part, Vec::new()));
                 Err(String::new())
             }
@@ -50,7 +50,7 @@ pub async fn supervise(run: Rc<Run>) {
             }
         };
         run.waits_for.replace(step.err().unwrap_or_default());
-        sleep(if stage == MirrorStage::Running && decider.is_in_charge() {
+        sleep(if stage == MirrorStage::Running && decider.is_controller() {
             MIRROR_LOOKS_EVERY
         } else {
             MIRROR_RETRY_AFTER / 2

@@ -9,7 +9,7 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::boxed;
 use ringlog_remote::address::Address;
 use ringlog_remote::homes;
-use ringlog_replication::report::Inquiry;
+use ringlog_replication::report::NodeRequest;
 use serde::{Deserialize, Serialize};
 
 use super::drafts::Drafts;
@@ -103,7 +103,7 @@ pub(super) async fn ask(shard: &Shard, nodes: &[u32], request: Request) -> Vec<(
     };
     let json = serde_json::to_string(&request).expect("it is plain data");
     let of = async |node: &u32| {
-        let reply = replicas.inquire(*node, Inquiry::Remote(json.clone())).await?;
+        let reply = replicas.send_node_request(*node, NodeRequest::Remote(json.clone())).await?;
         Some((*node, serde_json::from_slice(&reply).ok()?))
     };
     join_all(nodes.iter().map(of)).await.into_iter().flatten().collect()

@@ -38,7 +38,7 @@ async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
             Ok(restore) => restore.is_some_and(|restore| restore.topic.is_none()),
             Err(_) => true,
         };
-        if !shard.decider().is_in_charge() || may_be_restored {
+        if !shard.decider().is_controller() || may_be_restored {
             has_failed = false;
             [Work::Point, Work::Collection].into_iter().for_each(|work| remote.forget(work));
             sleep(REMOTE_LOOKS_EVERY).await;
@@ -63,7 +63,7 @@ async fn collect_twice_a_period(remote: &Remote, link: &Link, made: &Notify) {
     let shard = &link.shard;
     let mut next = None::<Instant>;
     let may_delete =
-        || link.is_current() && shard.decider().is_in_charge() && Restore::shared(shard) == Ok(None);
+        || link.is_current() && shard.decider().is_controller() && Restore::shared(shard) == Ok(None);
     loop {
         made.notified().await;
         if next.is_some_and(|next| now() < next) || !may_delete() {
@@ -91,7 +91,7 @@ pub async fn lead_restore(remote: Rc<Remote>, restore: Restore) {
     let goes_on = || !shard.is_stopping() && restore.goes_on(shard);
     while goes_on() {
         let mut pause = REMOTE_LOOKS_EVERY / 10;
-        if shard.decider().is_in_charge() {
+        if shard.decider().is_controller() {
             shard.decider().catch_up().await;
             let outcome = if goes_on() { preparation::step(&remote, &restore).await } else { Ok(()) };
             if goes_on() {

@@ -23,7 +23,7 @@ use ringlog_reactor::marks::{mutant, reached, shortened};
 use ringlog_reactor::{
     Instant, boxed, now, oneshot, random_u64, sleep, spawn, timeout, wall_clock_ms, yield_now,
 };
-use ringlog_replication::packet::Question;
+use ringlog_replication::packet::TransactionRequest;
 use ringlog_storage::{PartitionId, TopicAck};
 
 use super::ending::end_in_partition;
@@ -593,7 +593,7 @@ async fn end_in(
     log: PartitionId,
 ) -> Result<(), ErrorKind> {
     if let Some(replicas) = elsewhere(shard, id) {
-        let question = Question::End {
+        let request = TransactionRequest::End {
             partition: cluster_id(id),
             producer: marker.producer_id,
             epoch: marker.producer_epoch,
@@ -601,7 +601,7 @@ async fn end_in(
             coordinator_epoch: marker.coordinator_epoch,
             is_commit: marker.is_commit,
         };
-        return replicas.ask(id, question).await.map_err(error_of);
+        return replicas.send_transaction_request(id, request).await.map_err(error_of);
     }
     let ended = shard.cores().call(core, move |groups| end_in_partition(groups, id, marker)).await;
     ended.unwrap_or(Err(ErrorKind::NotLeader))

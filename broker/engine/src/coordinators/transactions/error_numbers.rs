@@ -1,6 +1,6 @@
 //! The errors in the answers of other nodes. They have Kafka's numbers, because the first nodes had those.
 
-use ringlog_broker_cluster::replica::node_requests::{FENCED_COORDINATOR, NOT_LEADER};
+use ringlog_broker_cluster::replica::transaction_requests::{FENCED_COORDINATOR, NOT_LEADER};
 
 use crate::ops::error::ErrorKind;
 

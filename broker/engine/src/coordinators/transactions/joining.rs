@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
 use ringlog_reactor::boxed;
-use ringlog_replication::packet::Question;
+use ringlog_replication::packet::TransactionRequest;
 use ringlog_storage::PartitionId;
 
 use super::coordinator::{Producer, TransactionCoordinator};
@@ -103,14 +103,14 @@ async fn ask(shard: &Shard, join: JoinTransaction) -> Result<(), ErrorKind> {
     let log = log_of(shard, TRANSACTIONS_TOPIC, &join.transaction.id);
     let (core, log) = log.map_err(|_| ErrorKind::CoordinatorNotAvailable)?;
     if let Some(replicas) = elsewhere(shard, log) {
-        let question = Question::Join {
+        let request = TransactionRequest::Join {
             id: join.transaction.id.to_string(),
             adds: join.transaction.adds,
             producer: join.producer.0,
             epoch: join.producer.1,
             partition: cluster_id(join.partition),
         };
-        return replicas.ask(log, question).await.map_err(error_of);
+        return replicas.send_transaction_request(log, request).await.map_err(error_of);
     }
     let answer = shard.cores().call(core, move |coordinators| answer(coordinators, join)).await;
     answer.unwrap_or(Err(ErrorKind::CoordinatorNotAvailable))

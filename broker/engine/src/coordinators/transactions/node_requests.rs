@@ -7,7 +7,7 @@ use ringlog_broker_cluster::replica::role::stored_id;
 use ringlog_broker_control::inside::ByBroker;
 use ringlog_protocol::batch::Marker;
 use ringlog_reactor::boxed;
-use ringlog_replication::packet::Question;
+use ringlog_replication::packet::TransactionRequest;
 
 use super::coordinator::TransactionCoordinator;
 use super::ending::end_in_partition;
@@ -23,16 +23,16 @@ pub async fn answer(
     _: ByBroker,
     groups: Rc<Coordinators<GroupCoordinator>>,
     transactions: Rc<Coordinators<TransactionCoordinator>>,
-    question: Question,
+    request: TransactionRequest,
 ) -> i16 {
-    let answer = match question {
-        Question::Audit { batch } => audit::append_here(groups.shard().clone(), batch.into()).await,
-        Question::Join { id, adds, producer, epoch, partition } => {
+    let answer = match request {
+        TransactionRequest::Audit { batch } => audit::append_here(groups.shard().clone(), batch.into()).await,
+        TransactionRequest::Join { id, adds, producer, epoch, partition } => {
             let transaction = TransactionOf { id: Arc::from(id), adds };
             let (producer, partition) = ((producer, epoch), stored_id(partition));
             joining::answer(transactions, JoinTransaction { transaction, producer, partition }).await
         }
-        Question::End { partition, producer, epoch, coordinator_epoch, is_commit, .. } => {
+        TransactionRequest::End { partition, producer, epoch, coordinator_epoch, is_commit, .. } => {
             let marker = Marker {
                 producer_id: producer,
                 producer_epoch: epoch,

@@ -10,7 +10,7 @@ use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::owner;
 use ringlog_broker_control::inside::Inside;
 use ringlog_reactor::{boxed, now, oneshot, sleep};
-use ringlog_replication::errand::Errand;
+use ringlog_replication::queue_request::QueueRequest;
 use ringlog_storage::PartitionId;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +18,7 @@ use super::error::QueueError;
 use crate::ops::error::ErrorKind;
 use crate::shard::state::Shard;
 
-/// The most tasks of one errand.
+/// The most tasks of one request.
 const TASKS_TOGETHER: usize = 1_000;
 
 /// The errors of tasks, by their numbers in a result. Others count as the first one.
@@ -49,7 +49,7 @@ pub(super) enum Task {
     Reset(i64),
     Redrive(Vec<i64>),
     Discard(Vec<i64>),
-    /// Append the batch of the errand: a dead letter.
+    /// Append the batch of the request: a dead letter.
     Append,
     /// The partition has the log of its coordinator. Count 1 if it is a consumer group.
     FindConsumerGroup,
@@ -110,7 +110,7 @@ pub struct Measure {
     pub idle_ms: u64,
 }
 
-/// The tasks of an errand.
+/// The tasks of a request.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Tasks {
     /// The sender has applied the metadata log up to this offset, and the receiver waits for the same.
@@ -119,7 +119,7 @@ pub(super) struct Tasks {
     /// Each with the id of its topic, and its partition.
     all: Vec<(u64, u32, Task)>,
     /// The start of each `CopyStart`, by its place in `all`. Earlier releases ignore an unknown field, but
-    /// would not read an errand with an unknown task.
+    /// would not read a request with an unknown task.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     starts: BTreeMap<usize, i64>,
 }
@@ -144,7 +144,7 @@ impl Tasks {
 
 pub(super) type Outcome = Result<Done, QueueError>;
 
-/// The results of an errand, as they are sent.
+/// The results of a request, as they are sent.
 pub(super) fn encode(outcomes: Vec<Outcome>) -> String {
     let number = |error: &QueueError| {
         let kind = if error.is_passing() { ErrorKind::NotLeader } else { error.0 };
@@ -204,11 +204,11 @@ impl Sender<'_> {
                     None => outcomes[at] = Ok(Done::Offline),
                 }
             }
-            let errands = by_leader
+            let chunks = by_leader
                 .iter()
                 .flat_map(|(leader, all)| all.chunks(TASKS_TOGETHER).map(|some| (*leader, some)));
             let send = async |(leader, some)| (some, self.send(leader, tasks, some).await);
-            for (some, results) in join_all(errands.map(send)).await {
+            for (some, results) in join_all(chunks.map(send)).await {
                 let silent =
                     || Err(QueueError(ErrorKind::NotLeader, "its leader does not answer".to_owned()));
                 let mut results = results.into_iter().flatten();
@@ -243,15 +243,15 @@ impl Sender<'_> {
         let mut all =
             Tasks { applied: replicas.and(self.applied), group: self.group.to_owned(), ..Tasks::default() };
         some.iter().map(|at| &tasks[*at]).for_each(|(id, task)| all.push(*id, task.clone()));
-        let errand = Errand {
+        let request = QueueRequest {
             tasks: serde_json::to_string(&all).expect("it is plain data"),
             batch: self.batch.to_vec(),
         };
         decode(&match replicas {
-            Some(replicas) => replicas.send_errand(tasks[some[0]].0, errand).await?,
+            Some(replicas) => replicas.send_queue_request(tasks[some[0]].0, request).await?,
             None => {
                 let (done, results) = oneshot::channel();
-                self.shard.cores().send(core, CoreMessage::Errand { errand, done }).await;
+                self.shard.cores().send(core, CoreMessage::QueueRequest { request, done }).await;
                 results.await?
             }
         })

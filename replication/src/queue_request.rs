@@ -7,39 +7,39 @@ use rkyv::{Archive, Deserialize, Serialize};
 use crate::cluster::codec::{DecodeError, open, read, write};
 
 /// The kind of the archive.
-const ERRAND: u8 = 6;
+const QUEUE_REQUEST: u8 = 6;
 
 /// Some work for the queues of another shard. Replication does not look into it.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub struct Errand {
+pub struct QueueRequest {
     /// What to do, as JSON.
     pub tasks: String,
     /// The batch to append, if that is the task.
     pub batch: Vec<u8>,
 }
 
-/// An errand, or its result.
+/// A request, or its result.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub enum ErrandPacket {
-    /// A number for the answer, and the errand.
-    Ask(u64, Errand),
+pub enum QueuePacket {
+    /// A number for the answer, and the request.
+    Ask(u64, QueueRequest),
     /// The same number, and the results as JSON.
     Answered(u64, String),
 }
 
-impl ErrandPacket {
+impl QueuePacket {
     /// Encodes the payload.
     pub fn encode(&self) -> Vec<u8> {
-        write(ERRAND, self)
+        write(QUEUE_REQUEST, self)
     }
 
     /// Decodes a payload. `None` if it is of another kind.
     ///
     /// # Errors
     /// See [`DecodeError`].
-    pub fn decode(payload: &[u8]) -> Result<Option<ErrandPacket>, DecodeError> {
+    pub fn decode(payload: &[u8]) -> Result<Option<QueuePacket>, DecodeError> {
         match open(payload)? {
-            (ERRAND, archive) => read(archive).map(Some),
+            (QUEUE_REQUEST, archive) => read(archive).map(Some),
             _ => Ok(None),
         }
     }
@@ -49,28 +49,30 @@ impl ErrandPacket {
 mod tests {
     use super::*;
 
-    fn one_of_each() -> [ErrandPacket; 2] {
+    fn one_of_each() -> [QueuePacket; 2] {
         [
-            ErrandPacket::Ask(7, Errand { tasks: "{}".to_owned(), batch: vec![1, 2] }),
-            ErrandPacket::Answered(7, "[]".to_owned()),
+            QueuePacket::Ask(7, QueueRequest { tasks: "{}".to_owned(), batch: vec![1, 2] }),
+            QueuePacket::Answered(7, "[]".to_owned()),
         ]
     }
 
     /// Nodes of other releases read them.
     #[test]
-    fn the_bytes_of_errands_stay_the_same() {
-        let bytes: Vec<u8> = one_of_each().iter().flat_map(ErrandPacket::encode).collect();
+    fn the_bytes_of_queue_requests_stay_the_same() {
+        let bytes: Vec<u8> = one_of_each().iter().flat_map(QueuePacket::encode).collect();
         assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (56, 3_208_855_646));
     }
 
     /// Any bytes are refused, are of another kind, or can be sent again.
     #[test]
-    fn fuzz_errand() {
-        ringlog_fuzz::Target::new("errand").seeds(one_of_each().map(|seed| seed.encode())).run(|bytes| {
-            if let Some(packet) = ErrandPacket::decode(bytes).map_err(|error| format!("{error:?}"))? {
-                assert_eq!(ErrandPacket::decode(&packet.encode()), Ok(Some(packet)));
-            }
-            Ok(())
-        });
+    fn fuzz_queue_request() {
+        ringlog_fuzz::Target::new("queue_request").seeds(one_of_each().map(|seed| seed.encode())).run(
+            |bytes| {
+                if let Some(packet) = QueuePacket::decode(bytes).map_err(|error| format!("{error:?}"))? {
+                    assert_eq!(QueuePacket::decode(&packet.encode()), Ok(Some(packet)));
+                }
+                Ok(())
+            },
+        );
     }
 }
