@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{BACKLOGS_WITHIN, MAX_BACKLOGS};
-use ringlog_reactor::{boxed, oneshot, spawn, timeout};
-use ringlog_replication::backlog::{Backlog, BacklogPacket, ENVELOPE, Reader};
+use ringlog_reactor::{boxed, now, spawn, timeout};
+use ringlog_replication::backlog::{Backlog, BacklogPacket, Reader};
 use ringlog_storage::Partition;
 
 use super::replicas::Replicas;
+use super::requests::{Request, Response};
 use super::role::stored_id;
 use super::session::Session;
 use super::turn::Turn;
@@ -44,9 +45,10 @@ impl Replicas {
         let mut all = vec![None; readers.len()];
         for ((node, _), places) in by_leader {
             let asked: Vec<Reader> = places.iter().map(|place| readers[*place]).collect();
-            let found = match node == self.identity.me.node {
-                true => Some(self.backlogs_here(asked).await),
-                false => timeout(BACKLOGS_WITHIN, self.ask_backlogs(asked)).await.ok().flatten(),
+            let found = if node == self.identity.me.node {
+                Some(self.backlogs_here(asked).await)
+            } else {
+                self.ask_backlogs(asked).await
             };
             places.into_iter().zip(found.unwrap_or_default()).for_each(|(place, found)| all[place] = found);
         }
@@ -67,28 +69,31 @@ impl Replicas {
 
     /// All readers have partitions of the same shard on another node.
     async fn ask_backlogs(&self, readers: Vec<Reader>) -> Option<Vec<Option<Backlog>>> {
-        let session = self.session_to_leader(stored_id(readers.first()?.partition)).await?;
-        let (done, answer) = oneshot::channel();
-        let open = self.backlog_questions.begin(done);
-        send(&session, &BacklogPacket::Ask(open.number, readers));
-        answer.await
+        let deadline = now() + BACKLOGS_WITHIN;
+        let partition = stored_id(readers.first()?.partition);
+        let session = timeout(BACKLOGS_WITHIN, self.session_to_leader(partition)).await.ok()??;
+        match self.requests.ask(&session, Request::Backlogs(readers), deadline, &|| false).await {
+            Some(Response::Backlogs(all)) => Some(all),
+            _ => None,
+        }
     }
 
-    /// Handles the payload of an [`ENVELOPE`].
+    /// Handles the payload of an envelope, if it is a [`BacklogPacket`].
     pub(super) fn received_backlogs(self: &Rc<Self>, session: &Rc<Session>, payload: &[u8]) {
         match BacklogPacket::decode(payload) {
             Ok(Some(BacklogPacket::Ask(number, readers))) => {
-                let (this, session) = (Rc::clone(self), Rc::clone(session));
-                let answer =
-                    async move { BacklogPacket::Answered(number, this.backlogs_here(readers).await) };
-                spawn(async move { send(&session, &answer.await) }).detach();
+                let this = Rc::clone(self);
+                let session = Rc::clone(session);
+                let answer = async move {
+                    let all = this.backlogs_here(readers).await;
+                    session.send_envelope(BacklogPacket::Answered(number, all).encode());
+                };
+                spawn(answer).detach();
             }
-            Ok(Some(BacklogPacket::Answered(number, all))) => self.backlog_questions.answered(number, all),
+            Ok(Some(BacklogPacket::Answered(number, all))) => {
+                self.requests.complete(session, number, Response::Backlogs(all));
+            }
             Ok(None) | Err(_) => {}
         }
     }
-}
-
-fn send(session: &Session, packet: &BacklogPacket) {
-    session.send_batches(&ENVELOPE, vec![packet.encode().into()]);
 }

@@ -12,13 +12,14 @@ use std::rc::Rc;
 use ringlog_broker_base::limits::{CHECKSUM_WITHIN, DISK_RETRY_AFTER};
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{now, oneshot, spawn, timeout};
+use ringlog_reactor::{now, spawn};
 use ringlog_replication::notice::Notice;
 use ringlog_replication::quorum::voter::Offset;
 use ringlog_storage::Partition;
 
 use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
+use super::requests::{Request, Response};
 use super::role::Replica;
 use super::session::Session;
 
@@ -50,11 +51,12 @@ impl Replicas {
 
     /// `None`: the session is lost. `Some(None)`: the leader has removed the entry, or is of an earlier
     /// release.
-    async fn ask_checksum(&self, session: &Session, offset: Offset) -> Option<Option<u32>> {
-        let (done, answer) = oneshot::channel();
-        let open = self.checksums.begin(done);
-        session.notify(&Notice::AskChecksum { number: open.number, offset });
-        timeout(CHECKSUM_WITHIN, answer).await.unwrap_or_else(|_| session.is_alive().then_some(None))
+    async fn ask_checksum(&self, session: &Rc<Session>, offset: Offset) -> Option<Option<u32>> {
+        let deadline = now() + CHECKSUM_WITHIN;
+        match self.requests.ask(session, Request::Checksum(offset), deadline, &|| false).await {
+            Some(Response::Checksum(crc)) => Some(crc),
+            _ => session.is_alive().then_some(None),
+        }
     }
 
     /// Sends the checksum of the batch with an entry of the metadata log.

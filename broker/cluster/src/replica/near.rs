@@ -13,7 +13,6 @@ use ringlog_replication::quorum::voter::{Epoch, NodeId};
 use ringlog_replication::report::ReportPacket;
 use ringlog_storage::{Partition, PartitionId};
 
-use super::node_requests::send;
 use super::replicas::Replicas;
 use super::role::{Leads, Role, cluster_id};
 use super::session::Session;
@@ -38,7 +37,7 @@ impl Replicas {
         if follows.readers_noted.is_none_or(|at| now() - at >= READERS_NOTED_FOR / 3) {
             reached("consumer reads at a follower");
             follows.readers_noted = Some(now());
-            send(&session, &ReportPacket::HasReaders(cluster_id(id)));
+            session.send_envelope(ReportPacket::HasReaders(cluster_id(id)).encode());
         }
         Some(found)
     }

@@ -4,14 +4,14 @@ use std::rc::Rc;
 
 use ringlog_broker_base::cores::{CoreMessage, HOME_SHARD};
 use ringlog_broker_base::limits::{HAND_OVER_CHECKED_EVERY, NODE_REQUEST_WITHIN};
-use ringlog_reactor::{oneshot, sleep, spawn, timeout};
-use ringlog_replication::backlog::ENVELOPE;
+use ringlog_reactor::{now, oneshot, sleep, spawn, timeout};
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_replication::report::{NodeRequest, ReportPacket};
 
 use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
+use super::requests::{Request, Response};
 use super::role::stored_id;
 use super::session::Session;
 
@@ -22,23 +22,25 @@ impl Replicas {
         if self.cluster().level < levels::SITES || !self.cluster().is_active(node) {
             return None;
         }
-        let ask = async {
-            if node == self.identity.me.node {
-                return self.answer_here(request).await;
+        if node == self.identity.me.node {
+            return timeout(NODE_REQUEST_WITHIN, self.answer_here(request)).await.ok()?;
+        }
+        let deadline = now() + NODE_REQUEST_WITHIN;
+        let session = timeout(NODE_REQUEST_WITHIN, self.wait_for_session_with(node)).await.ok()?;
+        match self.requests.ask(&session, Request::Node(request), deadline, &|| false).await {
+            Some(Response::Node(answer)) => Some(answer),
+            _ => None,
+        }
+    }
+
+    async fn wait_for_session_with(&self, node: NodeId) -> Rc<Session> {
+        self.need_session(node, METADATA_PARTITION);
+        loop {
+            match self.session_with(node) {
+                Some(session) => return session,
+                None => sleep(10 * HAND_OVER_CHECKED_EVERY).await,
             }
-            self.need_session(node, METADATA_PARTITION);
-            let session = loop {
-                match self.session_with(node) {
-                    Some(session) => break session,
-                    None => sleep(10 * HAND_OVER_CHECKED_EVERY).await,
-                }
-            };
-            let (done, answer) = oneshot::channel();
-            let open = self.node_requests.begin(done);
-            send(&session, &ReportPacket::Ask(open.number, request));
-            answer.await
-        };
-        timeout(NODE_REQUEST_WITHIN, ask).await.ok().flatten()
+        }
     }
 
     async fn answer_here(&self, request: NodeRequest) -> Option<Vec<u8>> {
@@ -47,25 +49,24 @@ impl Replicas {
         answer.await
     }
 
-    /// Handles the payload of an envelope, if it is a report.
+    /// Handles the payload of an envelope, if it is a [`ReportPacket`].
     pub(super) fn received_report(self: &Rc<Self>, session: &Rc<Session>, payload: &[u8]) {
         match ReportPacket::decode(payload) {
             Ok(Some(ReportPacket::Ask(number, request))) => {
-                let (this, session) = (Rc::clone(self), Rc::clone(session));
+                let this = Rc::clone(self);
+                let session = Rc::clone(session);
                 let answer = async move {
                     if let Some(answer) = this.answer_here(request).await {
-                        send(&session, &ReportPacket::Answered(number, answer));
+                        session.send_envelope(ReportPacket::Answered(number, answer).encode());
                     }
                 };
                 spawn(answer).detach();
             }
-            Ok(Some(ReportPacket::Answered(number, answer))) => self.node_requests.answered(number, answer),
+            Ok(Some(ReportPacket::Answered(number, answer))) => {
+                self.requests.complete(session, number, Response::Node(answer));
+            }
             Ok(Some(ReportPacket::HasReaders(id))) => self.follower_has_readers(session, stored_id(id)),
             Ok(None) | Err(_) => {}
         }
     }
-}
-
-pub(super) fn send(session: &Session, packet: &ReportPacket) {
-    session.send_batches(&ENVELOPE, vec![packet.encode().into()]);
 }

@@ -4,12 +4,13 @@ use std::rc::Rc;
 
 use ringlog_broker_base::limits::{PROBE_BYTES, PROBED_WITHIN};
 use ringlog_reactor::marks::mutant;
-use ringlog_reactor::{oneshot, timeout};
+use ringlog_reactor::now;
 use ringlog_replication::notice::Notice;
 use ringlog_replication::quorum::voter::NodeId;
 
 use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
+use super::requests::{Request, Response};
 use super::role::{Role, stored_id};
 use super::session::Session;
 
@@ -42,9 +43,11 @@ impl Replicas {
                 }
             }
             Ok(Some(Notice::Probe { number, .. })) => session.notify(&Notice::Probed(number)),
-            Ok(Some(Notice::Probed(number))) => self.probes.answered(number, ()),
+            Ok(Some(Notice::Probed(number))) => self.requests.complete(session, number, Response::Probe),
             Ok(Some(Notice::AskChecksum { number, offset })) => self.send_checksum(session, number, offset),
-            Ok(Some(Notice::Checksum { number, crc })) => self.checksums.answered(number, crc),
+            Ok(Some(Notice::Checksum { number, crc })) => {
+                self.requests.complete(session, number, Response::Checksum(crc));
+            }
             Ok(Some(Notice::Symptoms { .. }) | None) | Err(_) => {}
         }
     }
@@ -61,10 +64,8 @@ impl Replicas {
 
     /// Whether a probe with so many bytes is answered in time. The other node has then handled all earlier
     /// packets of the session.
-    pub(super) async fn probe(&self, session: &Session, bytes: usize) -> bool {
-        let (done, answer) = oneshot::channel();
-        let open = self.probes.begin(done);
-        session.notify(&Notice::Probe { number: open.number, padding: vec![0; bytes] });
-        timeout(PROBED_WITHIN, answer).await.is_ok()
+    pub(super) async fn probe(&self, session: &Rc<Session>, bytes: usize) -> bool {
+        let deadline = now() + PROBED_WITHIN;
+        self.requests.ask(session, Request::Probe { bytes }, deadline, &|| false).await.is_some()
     }
 }

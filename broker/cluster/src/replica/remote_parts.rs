@@ -7,7 +7,6 @@
 use std::rc::Rc;
 
 use ringlog_reactor::spawn;
-use ringlog_replication::backlog::ENVELOPE;
 use ringlog_replication::remote::RemotePacket;
 use ringlog_storage::Partition;
 use ringlog_storage::format::remote;
@@ -27,7 +26,7 @@ pub(super) fn send(session: &Session, log: &Partition, is_first: bool) {
         if has_producers { log.encode_producers(log.local_start(), |_| true) } else { Vec::new() };
     let packet =
         RemotePacket { partition: packet_id(log.id()), leader_epoch: log.leader_epoch(), part, producers };
-    session.send_batches(&ENVELOPE, vec![packet.encode().into()]);
+    session.send_envelope(packet.encode());
 }
 
 impl Replicas {

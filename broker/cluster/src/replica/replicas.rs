@@ -23,7 +23,7 @@ use ringlog_broker_base::pending::Pending;
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now};
-use ringlog_replication::backlog::{Backlog, ENVELOPE};
+use ringlog_replication::backlog::ENVELOPE;
 use ringlog_replication::cluster::state::{self, Cluster};
 use ringlog_replication::introduction::Introduction;
 use ringlog_replication::leader::MAX_SILENCE_MS;
@@ -34,8 +34,8 @@ use ringlog_storage::{Partition, PartitionId, Store};
 
 use super::address_book::AddressBook;
 use super::metadata_log::{METADATA_LANE, METADATA_PARTITION, MetadataLog};
-use super::open_requests::Questions;
 use super::proposals::Proposals;
+use super::requests::{Requests, Response};
 use super::role::{AttachRequest, Replica, Role, stored_id};
 use super::session::Session;
 use super::stalls::Stalls;
@@ -111,12 +111,7 @@ pub struct Replicas {
     pub(super) diverged: RefCell<BTreeMap<PartitionId, bool>>,
     /// The metadata log was compared with a leader's by content, or this node has led it.
     pub(super) has_checked_history: Cell<bool>,
-    pub(super) checksums: Questions<Option<u32>>,
-    pub(super) probes: Questions<()>,
-    pub(super) questions: Questions<i16>,
-    pub(super) backlog_questions: Questions<Vec<Option<Backlog>>>,
-    pub(super) queue_requests: Questions<String>,
-    pub(super) node_requests: Questions<Vec<u8>>,
+    pub(super) requests: Requests,
     /// How many nodes send a backlog to each other one, and when they were counted.
     pub(super) senders: RefCell<(BTreeMap<NodeId, usize>, Option<Instant>)>,
     pub(super) changes: RefCell<Changes>,
@@ -182,12 +177,7 @@ impl Replicas {
             unreached: RefCell::default(),
             diverged: RefCell::default(),
             has_checked_history: Cell::new(false),
-            checksums: Questions::default(),
-            probes: Questions::default(),
-            questions: Questions::default(),
-            backlog_questions: Questions::default(),
-            queue_requests: Questions::default(),
-            node_requests: Questions::default(),
+            requests: Requests::default(),
             senders: RefCell::default(),
             changes: RefCell::default(),
             cores,
@@ -313,7 +303,9 @@ impl Replicas {
                 self.received_report(session, &payload);
                 self.received_remote_part(session, &payload);
             }
-            Packet::Answered { number, error } => self.questions.answered(number, error),
+            Packet::Answered { number, error } => {
+                self.requests.complete(session, number, Response::Transaction(error));
+            }
             Packet::Beat { .. } | Packet::Quorum { .. } | Packet::Propose { .. } | Packet::Decided { .. } => {
                 if let Some(log) = self.metadata_log() {
                     log.received(session, packet);

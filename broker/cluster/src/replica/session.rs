@@ -117,7 +117,12 @@ impl Session {
 
     /// Sends a notice, which a node of an earlier release ignores.
     pub fn notify(&self, notice: &Notice) {
-        self.send_batches(&ENVELOPE, vec![notice.encode().into()]);
+        self.send_envelope(notice.encode());
+    }
+
+    /// Sends an encoded packet as the payload of an [`ENVELOPE`].
+    pub(super) fn send_envelope(&self, payload: Vec<u8>) {
+        self.send_batches(&ENVELOPE, vec![payload.into()]);
     }
 
     /// Sends a packet with record batches.

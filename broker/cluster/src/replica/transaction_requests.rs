@@ -7,13 +7,14 @@ use std::rc::Rc;
 
 use ringlog_broker_base::cores::CoreMessage;
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
-use ringlog_reactor::{now, oneshot, sleep, spawn, timeout};
+use ringlog_reactor::{now, oneshot, sleep, spawn};
 use ringlog_replication::cluster::state::Cluster;
 use ringlog_replication::packet::{Packet, TransactionRequest};
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::PartitionId;
 
 use super::replicas::Replicas;
+use super::requests::{Request, Response};
 use super::role::cluster_id;
 use super::session::Session;
 
@@ -51,17 +52,14 @@ impl Replicas {
         partition: PartitionId,
         request: TransactionRequest,
     ) -> Result<(), i16> {
-        let until = now() + DECIDED_WITHIN;
+        let deadline = now() + DECIDED_WITHIN;
         let session = self.session_to_leader(partition).await.ok_or(NOT_LEADER)?;
-        let (done, mut answer) = oneshot::channel();
-        let open = self.questions.begin(done);
-        session.send(&Packet::Ask { number: open.number, request });
-        while now() < until && !session.has_ended() {
-            if let Ok(Some(error)) = timeout(PEER_RETRY_AFTER, &mut answer).await {
-                return if error == 0 { Ok(()) } else { Err(error) };
-            }
+        let gives_up = || session.has_ended();
+        match self.requests.ask(&session, Request::Transaction(request), deadline, &gives_up).await {
+            Some(Response::Transaction(0)) => Ok(()),
+            Some(Response::Transaction(error)) => Err(error),
+            _ => Err(NOT_LEADER),
         }
-        Err(NOT_LEADER)
     }
 
     /// Lets this shard answer another node.
@@ -71,7 +69,8 @@ impl Replicas {
         number: u64,
         request: TransactionRequest,
     ) {
-        let (cores, session) = (self.cores.clone(), Rc::clone(session));
+        let cores = self.cores.clone();
+        let session = Rc::clone(session);
         let refusal = refusal_of(&request, &self.cluster.borrow());
         spawn(async move {
             let error = match refusal {
