@@ -61,7 +61,7 @@ impl Replicas {
             ));
         }
         let is_accepted = accepted.is_some_and(|accepted| accepted.is(history.present()));
-        let inbound = self.inbound.borrow();
+        let inbound = self.sessions.inbound();
         let copies = inbound.iter().filter(|session| session.peer == *voter && session.is_alive());
         for copy in copies.filter(|session| !session.history.present().is(history.present())) {
             if !is_accepted {
@@ -93,23 +93,20 @@ impl Replicas {
 
     /// Whether a node is connected, and knows only the first level.
     pub fn has_first_level(&self, node: Voter) -> bool {
-        self.inbound.borrow().iter().any(|session| session.peer == node && session.newest == levels::FIRST)
+        self.sessions.inbound().iter().any(|session| session.peer == node && session.newest == levels::FIRST)
     }
 
     /// Ends the sessions of nodes that do not know the level of the cluster. They have not registered.
     pub(super) fn end_earlier_sessions(&self) {
         let level = self.cluster().level;
-        let inbound = self.inbound.borrow();
-        inbound.iter().filter(|session| session.newest < level).for_each(|session| session.end());
+        self.sessions.end_inbound(|session| session.newest < level);
     }
 
     /// Ends the sessions of nodes whose number has another data folder or a later start now.
     pub(super) fn end_replaced_sessions(&self) {
-        for session in self.inbound.borrow().iter() {
-            if self.registered_start(session.peer).is_some_and(|start| session.history.lacks(start)) {
-                session.end();
-            }
-        }
+        self.sessions.end_inbound(|session| {
+            self.registered_start(session.peer).is_some_and(|start| session.history.lacks(start))
+        });
     }
 
     /// Whether the cluster means this process by the number of this node. Another one may have replaced it

@@ -27,7 +27,7 @@ use super::session::Session;
 pub async fn dial(replicas: Rc<Replicas>) {
     let mut dialers: BTreeMap<(NodeId, u32), Task<()>> = BTreeMap::new();
     loop {
-        let needed = replicas.session_needed.notified();
+        let needed = replicas.sessions.more_needed();
         dialers.retain(|_, dialer| !dialer.is_finished());
         for to in replicas.wanted_sessions() {
             dialers.entry(to).or_insert_with(|| spawn(keep_connected(Rc::clone(&replicas), to)));
@@ -143,7 +143,7 @@ async fn connect(
         }
         _ => return Err(io::Error::from(io::ErrorKind::InvalidData).into()),
     };
-    replicas.note_round_trip(to, now() - sent_at);
+    replicas.sessions.note_round_trip(to, now() - sent_at);
     let Reception { newest, from, history, denial } = reception;
     match denial {
         _ if from.node != to => return Err(Failure::Other(from.node)),
@@ -175,7 +175,7 @@ pub async fn accept(replicas: Rc<Replicas>, stream: Stream, other: OtherNode) {
     replicas.introduced(&other);
     let session = Session::new(other);
     session.welcome(&answer);
-    replicas.inbound.borrow_mut().push(Rc::clone(&session));
+    replicas.sessions.add_inbound(&session);
     serve(&replicas, &session, stream).await;
 }
 

@@ -27,33 +27,33 @@ impl Replicas {
     /// This node is in sync in a leader epoch of the replica, or it is not.
     pub(super) fn note_in_sync(&self, replica: &Replica, epoch: Option<Epoch>) {
         let since = epoch.map(|epoch| self.in_sync_since(replica).unwrap_or(epoch));
-        replica.in_sync_since.set(since.map(|epoch| (epoch, self.unseen_starts.get())));
+        replica.in_sync_since.set(since.map(|epoch| (epoch, self.liveness.unseen_starts())));
     }
 
     /// The leader epoch since which this process has been in sync. Without contact to the metadata quorum, it
     /// may have been removed from the in-sync set. It learns that, unless a restored node has forgotten it.
     pub(super) fn in_sync_since(&self, replica: &Replica) -> Option<Epoch> {
         let (epoch, unseen_starts) = replica.in_sync_since.get()?;
-        (unseen_starts == self.unseen_starts.get() || mutant("cut-off-leader-vouches")).then_some(epoch)
+        (unseen_starts == self.liveness.unseen_starts() || mutant("cut-off-leader-vouches")).then_some(epoch)
     }
 
     /// A session begins. Notes if the other node has started again while this one had no contact.
     pub(super) fn note_start(&self, session: &Session) {
         let is_known =
             self.registered_start(session.peer).is_none_or(|start| start.is(session.history.present()));
-        if !is_known && !self.has_contact() && self.cores.own() == 0 {
-            self.unseen_starts.set(self.unseen_starts.get() + 1);
+        if !is_known && self.cores.own() == 0 {
+            self.liveness.note_unknown_start();
         }
     }
 
     /// How often shard 0 has noted such a start.
     pub fn unseen_starts(&self) -> u32 {
-        self.unseen_starts.get()
+        self.liveness.unseen_starts()
     }
 
     /// Takes that count over: only shard 0 meets all voters.
     pub fn set_unseen_starts(&self, count: u32) {
-        self.unseen_starts.set(self.unseen_starts.get().max(count));
+        self.liveness.raise_unseen_starts(count);
     }
 
     /// Call this before the records from `from` on are removed. `vouched` is what the leader has said.
@@ -96,7 +96,7 @@ impl Replicas {
     /// side file, because a move or retention may remove its log later. Each call tries that until it works.
     pub(super) fn diverge(self: &Rc<Self>, replica: &Rc<Replica>, from: Offset) {
         let id = replica.partition.id();
-        self.watch(replica);
+        self.watchlist.watch(replica);
         let is_kept = *self.diverged.borrow_mut().entry(id).or_insert_with(|| {
             reached("follower keeps acknowledged records");
             tracing::error!(partition = %id, "the leader lacks records that were acknowledged here; this replica keeps them, and does not follow it");
@@ -111,7 +111,7 @@ impl Replicas {
             let is_kept = this.keep_aside(&replica, from).await.is_ok();
             this.diverged.borrow_mut().insert(id, is_kept);
             replica.is_shortening.set(false);
-            this.watch(&replica);
+            this.watchlist.watch(&replica);
         })
         .detach();
     }
@@ -119,7 +119,7 @@ impl Replicas {
     /// The symptom of the replicas that refuse to follow.
     pub fn divergence(&self) -> Option<Symptom> {
         let mut diverged = self.diverged.borrow_mut();
-        diverged.retain(|id, _| self.replica(*id).is_some_and(|replica| !replica.is_leader()));
+        diverged.retain(|id, _| self.roles.replica(*id).is_some_and(|replica| !replica.is_leader()));
         let (id, _) = diverged.first_key_value()?;
         let advice = match *id {
             METADATA_PARTITION => {

@@ -38,7 +38,7 @@ impl Replicas {
 
     /// Sends the request that has waited in this session.
     pub(super) fn ask_leader(self: &Rc<Self>, session: &Rc<Session>, id: PartitionId) {
-        let Some(replica) = self.replica(id) else { return };
+        let Some(replica) = self.roles.replica(id) else { return };
         let Role::Follows(follows) = &mut *replica.role.borrow_mut() else { return };
         if !matches!(&follows.asking, Asking::Queued(known) if Rc::ptr_eq(known, session)) {
             return;
@@ -95,7 +95,7 @@ impl Replicas {
 
     /// The leader has answered an attachment.
     pub(super) fn answered(self: &Rc<Self>, id: PartitionId, attachment: Attachment, answer: Answer) {
-        let Some(replica) = self.replica(id) else { return };
+        let Some(replica) = self.roles.replica(id) else { return };
         let (next, vouched) = {
             let Role::Follows(follows) = &mut *replica.role.borrow_mut() else { return };
             let next = follows.follower.answered(attachment, answer, replica.partition.log_end());
@@ -108,7 +108,7 @@ impl Replicas {
             let vouched = follows.leader_in_sync_since.filter(|(number, _)| *number == attachment.number);
             (next, vouched.map(|(_, epoch)| epoch))
         };
-        self.watch(&replica);
+        self.watchlist.watch(&replica);
         match next {
             // The regular review attaches again after a pause.
             Next::Ignore | Next::Follow | Next::Wait => {}
@@ -172,7 +172,7 @@ impl Replicas {
             let is_metadata = replica.partition.id() == METADATA_PARTITION;
             if !is_metadata && !this.report_damage(&replica).await {
                 replica.is_shortening.set(false);
-                return this.watch(&replica);
+                return this.watchlist.watch(&replica);
             }
             tracing::warn!(partition = %replica.partition.id(), "the log is copied from its leader; if files are damaged, they are kept next to it");
             let done = this.reset_durably(&replica.partition, 0).await;
@@ -239,7 +239,7 @@ impl Replicas {
             Err(CutError::ShuttingDown) => {}
             // The regular review attaches again.
             Err(error) => {
-                self.watch(replica);
+                self.watchlist.watch(replica);
                 tracing::warn!(partition = %replica.partition.id(), %error, "the log could not be cut where it differs from its leader's");
             }
         }
@@ -261,7 +261,7 @@ impl Replicas {
             && Box::pin(self.store.store_remote_parts()).await.is_err()
         {
             replica.detach(now() + DISK_RETRY_AFTER);
-            return self.watch(replica);
+            return self.watchlist.watch(replica);
         }
         // On a full disk, the segments below the leader's start may have to go before there is space.
         self.heard_from_leader(replica, attachment, (high_watermark, start));
@@ -361,7 +361,7 @@ impl Replicas {
                         log.lacks_room();
                     }
                     replica.detach(now() + DISK_RETRY_AFTER);
-                    self.watch(replica);
+                    self.watchlist.watch(replica);
                     return false;
                 }
                 Err(AppendError::Full | AppendError::DiskFull) => room.await,
@@ -381,6 +381,6 @@ impl Replicas {
     fn detach_from_leader(&self, replica: &Rc<Replica>, why: &str) {
         tracing::warn!(partition = %replica.partition.id(), why, "replica detached from its leader; reconnecting");
         replica.detach(now());
-        self.watch(replica);
+        self.watchlist.watch(replica);
     }
 }

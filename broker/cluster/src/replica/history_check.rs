@@ -38,7 +38,7 @@ impl Replicas {
                 }
             };
             replica.is_shortening.set(false);
-            this.watch(&replica);
+            this.watchlist.watch(&replica);
             if is_same == Some(false) && !mutant("history-not-compared") {
                 replica.detach(now() + DISK_RETRY_AFTER);
                 return this.diverge(&replica, last);

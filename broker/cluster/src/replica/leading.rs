@@ -42,12 +42,15 @@ impl Replicas {
     /// The partition, if this node leads it.
     pub fn led(self: &Rc<Self>, id: PartitionId) -> Option<Rc<Partition>> {
         self.take_due_role(id);
-        self.replica(id).filter(|replica| replica.is_leader()).map(|replica| Rc::clone(&replica.partition))
+        self.roles
+            .replica(id)
+            .filter(|replica| replica.is_leader())
+            .map(|replica| Rc::clone(&replica.partition))
     }
 
     /// Reads the state of the leader. `None` if this node does not lead the partition.
     fn as_leader<T>(&self, partition: &Partition, read: impl FnOnce(&Leads) -> T) -> Option<T> {
-        match &*self.replica(partition.id())?.role.borrow() {
+        match &*self.roles.replica(partition.id())?.role.borrow() {
             Role::Leads(leads) => Some(read(leads)),
             Role::Idle | Role::Follows(_) => None,
         }
@@ -55,16 +58,16 @@ impl Replicas {
 
     /// Whether another node may lead the partition now, without this one having learned of it.
     pub fn may_be_replaced(&self, partition: &Partition) -> bool {
-        self.as_leader(partition, |leads| self.is_replaceable(leads)).unwrap_or(!self.has_contact.get())
+        self.as_leader(partition, |leads| self.is_replaceable(leads)).unwrap_or(!self.liveness.has_contact())
     }
 
     fn is_replaceable(&self, leads: &Leads) -> bool {
-        !self.has_contact.get() && !leads.leader.is_only_candidate()
+        !self.liveness.has_contact() && !leads.leader.is_only_candidate()
     }
 
     /// Whether this node hears the metadata quorum.
     pub fn has_contact(&self) -> bool {
-        self.has_contact.get()
+        self.liveness.has_contact()
     }
 
     /// The leader to name to clients. This node does not name itself if another one may lead now.
@@ -87,18 +90,19 @@ impl Replicas {
 
     /// Notes whether this node hears the metadata quorum.
     pub fn set_contact(&self, has_contact: bool) {
-        self.has_contact.set(has_contact);
+        self.liveness.set_contact(has_contact);
     }
 
     /// Visits the partitions that this node leads and does not serve, because it has no contact.
     pub async fn visit_unserved(&self, mut visit: impl FnMut(&Partition)) {
-        self.visit_all(|replica| {
-            let is_led = replica.partition.id() != METADATA_PARTITION && replica.is_leader();
-            if is_led && self.may_be_replaced(&replica.partition) {
-                visit(&replica.partition);
-            }
-        })
-        .await;
+        self.roles
+            .visit_all(|replica| {
+                let is_led = replica.partition.id() != METADATA_PARTITION && replica.is_leader();
+                if is_led && self.may_be_replaced(&replica.partition) {
+                    visit(&replica.partition);
+                }
+            })
+            .await;
     }
 
     /// Whether a batch may be appended now. Ask this before the storage: another node may lead the partition
@@ -108,7 +112,7 @@ impl Replicas {
     /// If not. Nothing may be appended then.
     pub fn admit(self: &Rc<Self>, partition: &Partition) -> Result<(), NotAdmitted> {
         self.take_due_role(partition.id());
-        let replica = self.replica(partition.id()).ok_or(NotAdmitted::NotLeader)?;
+        let replica = self.roles.replica(partition.id()).ok_or(NotAdmitted::NotLeader)?;
         match &*replica.role.borrow() {
             Role::Leads(leads) if self.is_replaceable(leads) => Err(NotAdmitted::NoContact),
             Role::Leads(_) if self.gives_up(partition) => Err(NotAdmitted::NotLeader),
@@ -119,20 +123,20 @@ impl Replicas {
 
     /// This node has refused a request for a partition, and may accept the next one.
     pub fn note_refusal(&self, id: PartitionId) {
-        if let Some(replica) = self.replica(id) {
+        if let Some(replica) = self.roles.replica(id) {
             replica.refused_at.set(Some(now()));
         }
     }
 
     /// Whether batches may still arrive that were sent after a refused one.
     pub fn has_just_refused(&self, partition: &Partition) -> bool {
-        let refused_at = self.replica(partition.id()).and_then(|replica| replica.refused_at.get());
+        let refused_at = self.roles.replica(partition.id()).and_then(|replica| replica.refused_at.get());
         refused_at.is_some_and(|at| now() - at < SENT_AGAIN_WITHIN)
     }
 
     /// This node has appended a batch as the leader. Its producer waits for `ack`.
     pub fn appended(&self, partition: &Partition, ack: Ack) {
-        let Some(replica) = self.replica(partition.id()) else { return };
+        let Some(replica) = self.roles.replica(partition.id()) else { return };
         if let Role::Leads(leads) = &mut *replica.role.borrow_mut() {
             let before = leads.leader.watermarks();
             leads.leader.appended(partition.log_end(), self.now_ms());
@@ -144,7 +148,7 @@ impl Replicas {
             }
             self.advance(&replica, leads, before);
             if !leads.sessions.is_empty() {
-                self.watch(&replica);
+                self.watchlist.watch(&replica);
             }
         }
         self.metadata_changed(partition.id());
@@ -191,7 +195,7 @@ impl Replicas {
             if !leads.with_readers.is_empty() {
                 near::send_watermark(leads, id);
             }
-            self.watch(replica);
+            self.watchlist.watch(replica);
         }
     }
 
@@ -200,7 +204,7 @@ impl Replicas {
     pub(super) fn attach_follower(self: &Rc<Self>, id: PartitionId, request: AttachRequest) {
         self.take_due_role(id);
         let peer = request.session.peer;
-        let replica = self.replica(id).filter(|_| match id {
+        let replica = self.roles.replica(id).filter(|_| match id {
             METADATA_PARTITION => !self.is_taken(peer),
             _ => self.registered_start(peer).is_some(),
         });
@@ -211,7 +215,7 @@ impl Replicas {
             answer = self.compare_logs(replica, leads, &request);
         }
         if matches!(answer, Answer::NotLeader { .. }) && self.is_early(id, request.leader_epoch) {
-            self.early.borrow_mut().insert((id, peer.node), request);
+            self.roles.add_early(id, request);
             return;
         }
         let AttachRequest { session, attachment, .. } = request;
@@ -261,7 +265,7 @@ impl Replicas {
             leads.sessions.push(Rc::clone(session));
         }
         self.advance(replica, leads, before);
-        self.watch(replica);
+        self.watchlist.watch(replica);
         answer
     }
 
@@ -279,9 +283,7 @@ impl Replicas {
 
     /// Answers the followers that knew the present leadership before this node.
     pub(super) fn answer_early(self: &Rc<Self>, id: PartitionId) {
-        let of_partition = (id, NodeId::MIN)..=(id, NodeId::MAX);
-        let early: Vec<_> = self.early.borrow_mut().extract_if(of_partition, |_, _| true).collect();
-        early.into_iter().for_each(|(_, request)| self.attach_follower(id, request));
+        self.roles.take_early(id).into_iter().for_each(|request| self.attach_follower(id, request));
     }
 
     /// Whether another node with this number runs. It would lose its attachment to this one.
@@ -299,7 +301,7 @@ impl Replicas {
         ends: Ends,
     ) {
         session.catch_up.reported(id, ends.durable_end);
-        let Some(replica) = self.replica(id) else { return };
+        let Some(replica) = self.roles.replica(id) else { return };
         let leader_epoch = {
             let Role::Leads(leads) = &mut *replica.role.borrow_mut() else { return };
             let before = leads.leader.watermarks();
@@ -312,7 +314,7 @@ impl Replicas {
                 return session.end();
             }
             self.advance(&replica, leads, before);
-            self.watch(&replica);
+            self.watchlist.watch(&replica);
             leads.leader.leader_epoch()
         };
         let is_attached =

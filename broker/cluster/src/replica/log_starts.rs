@@ -62,7 +62,7 @@ impl Replicas {
     ) -> Vec<(Rc<Session>, Vec<Follower>)> {
         let mut all: Vec<(Rc<Session>, Vec<Follower>)> = Vec::new();
         for log in logs {
-            let Some(replica) = self.replica(log.id()) else { continue };
+            let Some(replica) = self.roles.replica(log.id()) else { continue };
             let Role::Leads(leads) = &*replica.role.borrow() else { continue };
             let in_sync = self.in_sync_followers(log.id());
             for session in &leads.sessions {
@@ -94,7 +94,7 @@ impl Replicas {
     /// One checkpoint serves all logs that are due. After an error, the leader's next packet asks again.
     async fn store_starts(self: Rc<Self>) {
         let start_of = |id: PartitionId| {
-            let replica = self.replica(id)?;
+            let replica = self.roles.replica(id)?;
             let Role::Follows(follows) = &*replica.role.borrow() else { return None };
             Some((Rc::clone(&replica.partition), follows.follower.start()))
         };

@@ -55,7 +55,7 @@ impl Replicas {
     pub fn attach_metadata_again(&self) {
         let replica = self.metadata_replica();
         replica.detach(now());
-        self.watch(&replica);
+        self.watchlist.watch(&replica);
         self.attach(&replica);
     }
 
@@ -86,7 +86,6 @@ impl Replicas {
 
     fn metadata_replica(&self) -> Rc<Replica> {
         let partition = self.store.partition(METADATA_PARTITION).expect("each start has the metadata log");
-        let mut replicas = self.replicas.borrow_mut();
-        Rc::clone(replicas.entry(METADATA_PARTITION).or_insert_with(|| Replica::new(partition)))
+        self.roles.replica_or_add(partition)
     }
 }

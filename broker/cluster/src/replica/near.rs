@@ -22,7 +22,7 @@ impl Replicas {
     /// sends each new high watermark at once, for a while.
     pub fn followed(self: &Rc<Self>, id: PartitionId) -> Option<(Rc<Partition>, Epoch)> {
         self.take_due_role(id);
-        let replica = self.replica(id).filter(|replica| {
+        let replica = self.roles.replica(id).filter(|replica| {
             id.is_records()
                 && replica.partition.quarantined().is_none()
                 && !replica.partition.config().is_restoring
@@ -44,13 +44,13 @@ impl Replicas {
 
     /// Whether this node leads a partition, and sends its log to this follower now.
     pub fn feeds(&self, id: PartitionId, node: NodeId) -> bool {
-        let Some(replica) = self.replica(id) else { return false };
+        let Some(replica) = self.roles.replica(id) else { return false };
         let Role::Leads(leads) = &*replica.role.borrow() else { return false };
         leads.sessions.iter().any(|session| session.peer.node == node && session.is_alive())
     }
 
     pub(super) fn follower_has_readers(&self, session: &Session, id: PartitionId) {
-        let Some(replica) = self.replica(id) else { return };
+        let Some(replica) = self.roles.replica(id) else { return };
         let Role::Leads(leads) = &mut *replica.role.borrow_mut() else { return };
         leads.with_readers.retain(|(node, _)| *node != session.peer.node);
         leads.with_readers.push((session.peer.node, now()));

@@ -36,7 +36,7 @@ impl Replicas {
                 self.health.hear(node, symptoms);
             }
             Ok(Some(Notice::InSyncSince { partition, attachment, epoch })) => {
-                if let Some(replica) = self.replica(stored_id(partition))
+                if let Some(replica) = self.roles.replica(stored_id(partition))
                     && let Role::Follows(follows) = &mut *replica.role.borrow_mut()
                 {
                     follows.leader_in_sync_since = Some((attachment.number, epoch));
@@ -58,7 +58,9 @@ impl Replicas {
         let is_for_batches = |session: &&Rc<Session>| {
             session.peer.node == node && !session.cursors.borrow().contains_key(&METADATA_PARTITION)
         };
-        let Some(session) = self.inbound.borrow().iter().rfind(is_for_batches).cloned() else { return false };
+        let Some(session) = self.sessions.inbound().iter().rfind(is_for_batches).cloned() else {
+            return false;
+        };
         self.probe(&session, PROBE_BYTES).await
     }
 

@@ -32,7 +32,7 @@ pub(super) fn send(session: &Session, log: &Partition, is_first: bool) {
 impl Replicas {
     /// The start or the remote part of a log that this node leads has changed.
     pub fn announce(&self, log: &Partition) {
-        if let Some(replica) = self.replica(log.id())
+        if let Some(replica) = self.roles.replica(log.id())
             && let Role::Leads(leads) = &*replica.role.borrow()
         {
             leads.sessions.iter().for_each(|session| session.enqueue(log.id()));
@@ -42,7 +42,7 @@ impl Replicas {
     /// Handles the payload of an envelope, if it is a remote part.
     pub(super) fn received_remote_part(&self, session: &Rc<Session>, payload: &[u8]) {
         let Ok(Some(packet)) = RemotePacket::decode(payload) else { return };
-        let Some(replica) = self.replica(stored_id(packet.partition)) else { return };
+        let Some(replica) = self.roles.replica(stored_id(packet.partition)) else { return };
         let is_from_leader = matches!(&*replica.role.borrow(), Role::Follows(follows)
             if (follows.leader, follows.follower.leader_epoch()) == (session.peer.node, packet.leader_epoch));
         if is_from_leader && let Ok(part) = remote::take(&mut &packet.part[..]) {

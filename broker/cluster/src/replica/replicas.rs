@@ -8,7 +8,6 @@
 
 use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,15 +15,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_broker_base::cores::{Cores, Membership};
 use ringlog_broker_base::health::NodeHealth;
-use ringlog_broker_base::limits::{DEFAULT_REPLICA_STALL, PEER_BEAT_EVERY, PEER_RETRY_AFTER, checkup_every};
+use ringlog_broker_base::limits::{DEFAULT_REPLICA_STALL, checkup_every};
 use ringlog_broker_base::metadata::identity::Identity;
 use ringlog_broker_base::metadata::topic::owner;
 use ringlog_broker_base::pending::Pending;
 use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Instant, Notify, now};
+use ringlog_reactor::{Instant, now};
 use ringlog_replication::backlog::ENVELOPE;
-use ringlog_replication::cluster::state::{self, Cluster};
+use ringlog_replication::cluster::state::Cluster;
 use ringlog_replication::introduction::Introduction;
 use ringlog_replication::leader::MAX_SILENCE_MS;
 use ringlog_replication::packet::Packet;
@@ -33,13 +32,18 @@ use ringlog_replication::readiness::Readiness;
 use ringlog_storage::{Partition, PartitionId, Store};
 
 use super::address_book::AddressBook;
+use super::holds::Holds;
+use super::liveness::Liveness;
 use super::metadata_log::{METADATA_LANE, METADATA_PARTITION, MetadataLog};
 use super::proposals::Proposals;
 use super::requests::{Requests, Response};
 use super::role::{AttachRequest, Replica, Role, stored_id};
+use super::role_table::RoleTable;
 use super::session::Session;
+use super::sessions::Sessions;
 use super::stalls::Stalls;
 use super::turn::Turn;
+use super::watchlist::Watchlist;
 
 /// The replicas of one shard: which partitions it leads, which it follows, and how the two sides talk.
 pub struct Replicas {
@@ -50,36 +54,14 @@ pub struct Replicas {
     pub(super) store: Store,
     pub(super) addresses: AddressBook,
     pub(super) cluster: RefCell<Cluster>,
-    pub(super) replicas: RefCell<BTreeMap<PartitionId, Rc<Replica>>>,
-    /// The sessions to leaders, by node and shard.
-    pub(super) sessions: RefCell<BTreeMap<(NodeId, u32), Rc<Session>>>,
-    /// The sessions that other nodes have opened.
-    pub(super) inbound: RefCell<Vec<Rc<Session>>>,
-    /// When each node last sent anything to this shard.
-    pub(super) heard: RefCell<BTreeMap<Voter, Instant>>,
+    pub(super) roles: RoleTable,
+    pub(super) sessions: Sessions,
+    pub(super) liveness: Liveness,
+    pub(super) requests: Requests,
+    pub(super) watchlist: Watchlist,
+    pub(super) holds: Holds,
     /// The number of the last attachment.
     pub(super) attachments: Cell<u64>,
-    /// Partitions whose role has changed in the metadata, and not here.
-    pub(super) due_roles: RefCell<BTreeSet<state::PartitionId>>,
-    pub(super) has_due_roles: Notify,
-    /// Followers that know a later leadership than this node.
-    pub(super) early: RefCell<BTreeMap<(PartitionId, NodeId), AttachRequest>>,
-    /// The shards of other nodes that this one has followed or asked. The sessions with them stay.
-    needed: RefCell<BTreeSet<(NodeId, u32)>>,
-    /// Notified when there is one more of them.
-    pub(super) session_needed: Notify,
-    /// Partitions that this node does not lead any more. Their pending requests were not refused yet.
-    pub(super) deposed: RefCell<BTreeSet<PartitionId>>,
-    /// The replicas that the next review looks at.
-    pub(super) watched: RefCell<Vec<Rc<Replica>>>,
-    /// The next review looks at all replicas.
-    pub(super) watches_all: Cell<bool>,
-    /// The last replica that a review has looked at without any event.
-    pub(super) reviewed: Cell<Option<PartitionId>>,
-    /// Since when this shard has noticed that a node is silent.
-    pub(super) silent_since: RefCell<BTreeMap<NodeId, Instant>>,
-    /// Those that were silent for so long that they are not in sync any more.
-    pub(super) lost: RefCell<BTreeSet<NodeId>>,
     pub(super) stalls: Stalls,
     /// The partitions of which this shard has begun to lead a further log. The queues take them.
     pub led_further_logs: Pending<PartitionId>,
@@ -87,38 +69,18 @@ pub struct Replicas {
     pub proposals: Proposals,
     /// Weak, because the quorum owns these replicas. A circle would keep the files of an ended node open.
     metadata_log: OnceCell<Weak<dyn MetadataLog>>,
-    /// Whether this node hears the metadata quorum. If not, other nodes may lead its partitions.
-    pub(super) has_contact: Cell<bool>,
-    /// How often it has met a new start of another node while it had no such contact.
-    pub(super) unseen_starts: Cell<u32>,
-    /// The node is about to stop.
-    pub(super) hands_over: Cell<bool>,
-    /// The logs whose batches wait for an election, and until when.
-    pub(super) held: RefCell<BTreeMap<PartitionId, Instant>>,
     /// The followers that must flush to begin where their leaders do. `None`: no task does that now.
     pub(super) due_starts: RefCell<Option<BTreeSet<PartitionId>>>,
-    /// The time of the shortest handshake with each node.
-    pub(super) round_trips: RefCell<BTreeMap<NodeId, Duration>>,
-    /// When this shard has applied the last fence of each node.
-    pub(super) fenced_at: RefCell<BTreeMap<NodeId, Instant>>,
-    /// When this shard has applied the last unfence of each node.
-    pub(super) unfenced_at: RefCell<BTreeMap<NodeId, Instant>>,
-    /// When each node has last asked for a log of this shard, or has stored a part of one.
-    pub(super) worked_at: RefCell<BTreeMap<NodeId, Instant>>,
-    /// The followers that the last review has found unreached.
-    pub(super) unreached: RefCell<BTreeSet<NodeId>>,
     /// Replicas with acknowledged records that their leader lacks, and whether those are in a side file.
     pub(super) diverged: RefCell<BTreeMap<PartitionId, bool>>,
     /// The metadata log was compared with a leader's by content, or this node has led it.
     pub(super) has_checked_history: Cell<bool>,
-    pub(super) requests: Requests,
     /// How many nodes send a backlog to each other one, and when they were counted.
     pub(super) senders: RefCell<(BTreeMap<NodeId, usize>, Option<Instant>)>,
     pub(super) changes: RefCell<Changes>,
     pub(super) cores: Cores,
     /// What is wrong with this node and the others, and the clock by which they are judged.
     pub health: Rc<NodeHealth>,
-    pub(super) started_at: Instant,
 }
 
 /// What has happened to the partitions of a shard.
@@ -138,51 +100,32 @@ impl Replicas {
     /// The replicas of this shard, before the cluster's metadata is known.
     pub fn new(membership: &Membership, cores: Cores, store: Store) -> Rc<Replicas> {
         let Membership { identity, first_nodes, members, introduction, security } = membership;
+        let health = Rc::new(NodeHealth::new(identity.me.node, checkup_every(true)));
         Rc::new(Replicas {
             identity: *identity,
             introduction: introduction.clone(),
             security: Arc::clone(security),
             store,
             addresses: AddressBook::new(first_nodes, members),
-            inbound: RefCell::default(),
             cluster: RefCell::default(),
-            replicas: RefCell::default(),
-            sessions: RefCell::default(),
-            heard: RefCell::default(),
+            roles: RoleTable::default(),
+            sessions: Sessions::default(),
+            liveness: Liveness::new(Rc::clone(&health)),
+            requests: Requests::default(),
+            watchlist: Watchlist::default(),
+            holds: Holds::default(),
             attachments: Cell::new(0),
-            due_roles: RefCell::default(),
-            has_due_roles: Notify::new(),
-            early: RefCell::default(),
-            session_needed: Notify::new(),
-            deposed: RefCell::default(),
-            needed: RefCell::default(),
-            watches_all: Cell::new(false),
-            watched: RefCell::default(),
-            reviewed: Cell::new(None),
-            silent_since: RefCell::default(),
-            lost: RefCell::default(),
             stalls: Stalls::new(security.config.replica_stall.unwrap_or(DEFAULT_REPLICA_STALL)),
             proposals: Proposals::default(),
             led_further_logs: Pending::default(),
             metadata_log: OnceCell::new(),
-            has_contact: Cell::new(true),
-            unseen_starts: Cell::new(0),
-            hands_over: Cell::new(false),
-            held: RefCell::default(),
             due_starts: RefCell::default(),
-            round_trips: RefCell::default(),
-            fenced_at: RefCell::default(),
-            unfenced_at: RefCell::default(),
-            worked_at: RefCell::default(),
-            unreached: RefCell::default(),
             diverged: RefCell::default(),
             has_checked_history: Cell::new(false),
-            requests: Requests::default(),
             senders: RefCell::default(),
             changes: RefCell::default(),
             cores,
-            health: Rc::new(NodeHealth::new(identity.me.node, checkup_every(true))),
-            started_at: now(),
+            health,
         })
     }
 
@@ -209,7 +152,7 @@ impl Replicas {
     /// When a node last sent anything to this shard. Another one that was started with the same number is not
     /// meant: it has another data folder.
     pub fn heard_at(&self, node: Voter) -> Instant {
-        self.heard.borrow().get(&node).copied().unwrap_or(self.started_at)
+        self.liveness.heard_at(node)
     }
 
     /// For how long a node has sent nothing, while this shard could have read it.
@@ -217,26 +160,9 @@ impl Replicas {
         self.health.attention.since(self.heard_at(node))
     }
 
-    /// Visits all replicas, and lets other tasks run in between.
-    pub(super) async fn visit_all(&self, mut visit: impl FnMut(&Rc<Replica>)) {
-        let (mut from, mut turn) = (Bound::Unbounded, Turn::default());
-        let next = |from| {
-            self.replicas.borrow().range((from, Bound::Unbounded)).next().map(|(_, next)| Rc::clone(next))
-        };
-        while let Some(replica) = next(from) {
-            from = Bound::Excluded(replica.partition.id());
-            visit(&replica);
-            turn.step().await;
-        }
-    }
-
-    pub(super) fn replica(&self, id: PartitionId) -> Option<Rc<Replica>> {
-        self.replicas.borrow().get(&id).cloned()
-    }
-
     /// More of the log is on stable storage here.
     pub fn stored(&self, partition: &Partition) {
-        let Some(replica) = self.replica(partition.id()) else { return };
+        let Some(replica) = self.roles.replica(partition.id()) else { return };
         match &mut *replica.role.borrow_mut() {
             Role::Leads(leads) => {
                 let before = leads.leader.watermarks();
@@ -260,11 +186,11 @@ impl Replicas {
     pub async fn received(self: &Rc<Self>, session: &Rc<Session>, packet: Packet, payload: Bytes) {
         session.heard();
         let at = now();
-        self.heard.borrow_mut().insert(session.peer, at);
+        self.liveness.note_heard(session.peer, at);
         if let Packet::Attach { partition, .. } | Packet::Progress { partition, .. } = &packet
             && stored_id(*partition) != METADATA_PARTITION
         {
-            self.worked_at.borrow_mut().insert(session.peer.node, at);
+            self.liveness.note_work(session.peer.node, at);
         }
         match packet {
             Packet::Attach { partition, attachment, leader_epoch, log } => {
@@ -281,16 +207,16 @@ impl Replicas {
                 self.answered(stored_id(partition), attachment, answer);
             }
             Packet::Detached { partition, attachment } => {
-                if let Some(replica) = self.replica(stored_id(partition))
+                if let Some(replica) = self.roles.replica(stored_id(partition))
                     && let Role::Follows(follows) = &mut *replica.role.borrow_mut()
                     && follows.follower.attachment() == Some(attachment)
                 {
                     follows.detach(now());
-                    self.watch(&replica);
+                    self.watchlist.watch(&replica);
                 }
             }
             Packet::Append { partition, attachment, high_watermark, start, is_awaited } => {
-                let Some(replica) = self.replica(stored_id(partition)) else { return };
+                let Some(replica) = self.roles.replica(stored_id(partition)) else { return };
                 self.append(&replica, attachment, (high_watermark, start), is_awaited, &payload).await;
             }
             Packet::Ask { number, request } => self.answer_transaction_request(session, number, request),
@@ -330,7 +256,7 @@ impl Replicas {
     /// The session to the shard that owns a partition on another node.
     pub(super) fn session_to(&self, node: NodeId, id: PartitionId) -> Option<Rc<Session>> {
         let shard = self.shard_of(node, id)?;
-        self.sessions.borrow().get(&(node, shard)).filter(|session| !session.has_ended()).cloned()
+        self.sessions.to((node, shard))
     }
 
     /// The shard that owns a partition on another node.
@@ -351,11 +277,8 @@ impl Replicas {
 
     /// This shard needs a session with the shard that owns a partition on another node.
     pub(super) fn need_session(&self, node: NodeId, id: PartitionId) {
-        let is_new =
-            self.shard_of(node, id).is_some_and(|shard| self.needed.borrow_mut().insert((node, shard)));
-        // Producers wait until the followers of a new leader are attached.
-        if is_new {
-            self.session_needed.notify_all();
+        if let Some(shard) = self.shard_of(node, id) {
+            self.sessions.need((node, shard));
         }
     }
 
@@ -363,21 +286,21 @@ impl Replicas {
     /// as long as they exist, and for shard 0 those of the voters.
     pub fn wanted_sessions(&self) -> Vec<(NodeId, u32)> {
         let cluster = self.cluster();
-        let metadata_leader = self.replica(METADATA_PARTITION).and_then(|log| match &*log.role.borrow() {
-            Role::Follows(follows) => Some(follows.leader),
-            _ => None,
-        });
+        let metadata_leader =
+            self.roles.replica(METADATA_PARTITION).and_then(|log| match &*log.role.borrow() {
+                Role::Follows(follows) => Some(follows.leader),
+                _ => None,
+            });
         let exists = |(node, shard): &(NodeId, u32)| match cluster.nodes.get(node) {
             Some(known) => *shard < known.info.shards || *shard == METADATA_LANE,
             // Before its registration, this shard knows no node. And the leader of the quorum may have joined
             // while this node was away: only that leader's log says so.
             None => cluster.nodes.is_empty() || metadata_leader == Some(*node),
         };
-        let mut needed = self.needed.borrow_mut();
-        needed.retain(exists);
+        let needed = self.sessions.retain_needed(exists);
         let voters = self.metadata_log().map(|log| log.voters()).unwrap_or_default();
         let voters = self.addresses.first_nodes().chain(voters).map(|node| (node, METADATA_LANE));
-        let all = needed.iter().copied().chain(voters.filter(|_| self.cores.own() == 0));
+        let all = needed.into_iter().chain(voters.filter(|_| self.cores.own() == 0));
         all.filter(|(node, _)| *node != self.identity.me.node).collect()
     }
 
@@ -388,8 +311,8 @@ impl Replicas {
 
     /// A session to another node begins.
     pub fn connected(&self, to: (NodeId, u32), session: &Rc<Session>) {
-        self.sessions.borrow_mut().insert(to, Rc::clone(session));
-        self.heard.borrow_mut().insert(session.peer, now());
+        self.sessions.add_outbound(to, session);
+        self.liveness.note_heard(session.peer, now());
     }
 
     /// Attaches the replicas that have waited for a session with this shard of another node.
@@ -401,19 +324,15 @@ impl Replicas {
             }
         };
         match shard {
-            METADATA_LANE => self.replica(METADATA_PARTITION).iter().for_each(attach),
-            _ => self.visit_all(attach).await,
+            METADATA_LANE => self.roles.replica(METADATA_PARTITION).iter().for_each(attach),
+            _ => self.roles.visit_all(attach).await,
         }
     }
 
     /// Nothing accepts connections at the address of a node. If it sends nothing either, its process has
     /// ended, and other nodes need not wait until it has been silent for long.
     pub fn refused_connection(&self, node: NodeId) {
-        let is_silent = |at: Instant| self.health.attention.since(at) > PEER_BEAT_EVERY + PEER_RETRY_AFTER;
-        let mut heard = self.heard.borrow_mut();
-        let ended: Vec<_> = heard.extract_if(.., |peer, at| peer.node == node && is_silent(*at)).collect();
-        drop(heard);
-        for (peer, _) in ended {
+        for peer in self.liveness.take_ended(node) {
             reached("process of another node has ended");
             if let Some(log) = self.metadata_log() {
                 log.ended(peer);
@@ -423,18 +342,17 @@ impl Replicas {
 
     /// A session has ended: so have all its attachments, of both sides.
     pub async fn disconnected(&self, session: &Rc<Session>) {
-        let opened = self.sessions.borrow_mut().extract_if(.., |_, known| Rc::ptr_eq(known, session)).next();
-        self.inbound.borrow_mut().retain(|known| !Rc::ptr_eq(known, session));
-        self.early.borrow_mut().retain(|_, request| !Rc::ptr_eq(&request.session, session));
+        let opened = self.sessions.remove(session);
+        self.roles.drop_early(session);
         let mut turn = Turn::default();
         for (id, cursor) in session.cursors.take() {
             turn.step().await;
-            let Some(replica) = self.replica(id) else { continue };
+            let Some(replica) = self.roles.replica(id) else { continue };
             if let Role::Leads(leads) = &mut *replica.role.borrow_mut() {
                 leads.sessions.retain(|known| !Rc::ptr_eq(known, session));
                 leads.leader.detach(session.peer.node, cursor.attachment, self.now_ms());
             }
-            self.watch(&replica);
+            self.watchlist.watch(&replica);
         }
         let detach = |replica: &Rc<Replica>| {
             if let Role::Follows(follows) = &mut *replica.role.borrow_mut()
@@ -446,8 +364,8 @@ impl Replicas {
         };
         // A follower attaches only in sessions that it has opened.
         match opened {
-            Some(((_, METADATA_LANE), _)) => self.replica(METADATA_PARTITION).iter().for_each(detach),
-            Some(_) => self.visit_all(detach).await,
+            Some((_, METADATA_LANE)) => self.roles.replica(METADATA_PARTITION).iter().for_each(detach),
+            Some(_) => self.roles.visit_all(detach).await,
             None => {}
         }
     }

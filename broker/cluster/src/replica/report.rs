@@ -46,13 +46,12 @@ impl Replicas {
 
     /// The open connections with other nodes, in both directions.
     pub fn connections(&self) -> Vec<NodeId> {
-        let (outbound, inbound) = (self.sessions.borrow(), self.inbound.borrow());
-        outbound.values().chain(&*inbound).map(|session| session.peer.node).collect()
+        self.sessions.peers()
     }
 
     /// Adds what the followers of a partition lack, if this node leads it.
     pub fn add_follower_lags(&self, partition: &Partition, all: &mut BTreeMap<NodeId, FollowerLag>) {
-        let Some(replica) = self.replica(partition.id()) else { return };
+        let Some(replica) = self.roles.replica(partition.id()) else { return };
         let Role::Leads(leads) = &*replica.role.borrow() else { return };
         let records = partition.log_end() - partition.disk_start();
         // The leader of the metadata log remembers each node that has ever attached.

@@ -3,16 +3,12 @@
 //!
 //! A hundred thousand quiet partitions must not cost anything. So only those are looked at where something is
 //! open, and those that an event concerns.
-//!
-//! Invariant: a replica with `is_watched` waits for a review, and only once. If time alone can change
-//! something in a replica, then it is watched, at the latest when its turn comes: see [`REVIEWS_FOR_ALL`].
 
 use std::collections::BTreeSet;
-use std::ops::Bound;
 use std::rc::Rc;
 
-use ringlog_broker_base::limits::{ATTACHED_EACH_WITHIN, FENCED_FIRST_WITHIN};
-use ringlog_reactor::{Instant, boxed, now, spawn};
+use ringlog_broker_base::limits::ATTACHED_EACH_WITHIN;
+use ringlog_reactor::{Instant, boxed, spawn};
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::Node;
 use ringlog_replication::isr::{Member, Proposal};
@@ -26,48 +22,20 @@ use super::replicas::Replicas;
 use super::role::{Leads, Replica, Role, cluster_id};
 use super::turn::Turn;
 
-/// Damage that a read has found is no event. So each review also looks at one of so many replicas.
-const REVIEWS_FOR_ALL: usize = 20;
-
 impl Replicas {
-    /// The next review looks at this replica.
-    pub(super) fn watch(&self, replica: &Rc<Replica>) {
-        if !replica.is_watched.replace(true) {
-            self.watched.borrow_mut().push(Rc::clone(replica));
-        }
-    }
-
-    /// The next review looks at all replicas: the state of a node has changed.
-    pub(super) fn watch_all(&self) {
-        self.watches_all.set(true);
-    }
-
     /// Call this regularly. Attaches replicas that are not attached, and proposes changes of in-sync sets.
     #[boxed]
     pub async fn review(self: &Rc<Self>) {
         self.note_silent_nodes();
-        self.watch_some();
-        if self.watches_all.take() {
-            self.visit_all(|replica| self.watch(replica)).await;
-        }
-        let (mut turn, mut unreached) = (Turn::default(), BTreeSet::new());
-        for replica in self.watched.take() {
-            let was_watched = replica.is_watched.replace(false);
-            assert!(was_watched, "a replica waits for a review only once");
+        let mut turn = Turn::default();
+        let mut unreached = BTreeSet::new();
+        for replica in self.watchlist.take(&self.roles).await {
             if self.must_stay_watched(&replica, &mut unreached) {
-                self.watch(&replica);
+                self.watchlist.watch(&replica);
             }
             turn.step().await;
         }
-        self.unreached.replace(unreached);
-    }
-
-    fn watch_some(&self) {
-        let replicas = self.replicas.borrow();
-        let after = self.reviewed.get().map_or(Bound::Unbounded, Bound::Excluded);
-        let next = replicas.range((after, Bound::Unbounded)).take(replicas.len() / REVIEWS_FOR_ALL + 1);
-        let last = next.inspect(|(_, replica)| self.watch(replica)).last();
-        self.reviewed.set(last.map(|(id, _)| *id));
+        self.liveness.set_unreached(unreached);
     }
 
     /// Finds the nodes that were silent for so long that leaders remove them from their in-sync sets.
@@ -77,25 +45,16 @@ impl Replicas {
             let is_silent = silence.as_millis() > u128::from(MAX_SILENCE_MS);
             (is_silent && node != self.identity.me.node).then_some(node)
         };
-        let silent: BTreeSet<NodeId> = self.cluster().nodes.iter().filter_map(silent).collect();
-        let mut since = self.silent_since.borrow_mut();
-        since.retain(|node, _| silent.contains(node));
-        for node in silent {
-            since.entry(node).or_insert_with(now);
-        }
-        let for_long =
-            since.iter().filter(|(_, since)| self.health.attention.since(**since) > FENCED_FIRST_WITHIN);
-        let lost: BTreeSet<NodeId> = for_long.map(|(node, _)| *node).collect();
-        if *self.lost.borrow() != lost {
-            *self.lost.borrow_mut() = lost;
-            self.watch_all();
+        let silent: Vec<NodeId> = self.cluster().nodes.iter().filter_map(silent).collect();
+        if self.liveness.note_silent(&silent) {
+            self.watchlist.watch_all();
         }
     }
 
     /// Looks at a replica. Returns whether the next review must do that too.
     fn must_stay_watched(self: &Rc<Self>, replica: &Rc<Replica>, unreached: &mut BTreeSet<NodeId>) -> bool {
         let id = replica.partition.id();
-        if id != METADATA_PARTITION && self.has_due_role(id) {
+        if id != METADATA_PARTITION && self.roles.is_due(id) {
             return true;
         }
         if replica.is_leader() && id != METADATA_PARTITION {
@@ -155,11 +114,15 @@ impl Replicas {
             (known.is_fenced || is_stuck).then_some(*node)
         };
         let out: Vec<NodeId> = self.cluster().nodes.iter().filter_map(must_stay_out).collect();
-        let heard_at = |node| match self.lost.borrow().contains(&node) {
-            _ if out.contains(&node) => 0,
-            // It needs some time to attach to a new leader.
-            true => self.ms_of(since),
-            false => self.now_ms(),
+        let heard_at = |node| {
+            if out.contains(&node) {
+                0
+            } else if self.liveness.is_lost(node) {
+                // A follower needs some time to attach to a new leader.
+                self.ms_of(since)
+            } else {
+                self.now_ms()
+            }
         };
         let stalled = remove_stalled_from_logs(leaders, self.now_ms(), |node| self.stalls.limit_ms(node));
         stalled.into_iter().for_each(|node| self.stalls.log(node, self.now_ms()));
@@ -169,7 +132,7 @@ impl Replicas {
     /// Whether the followers of a new leader get more time to attach. With many partitions they need it. As
     /// long as no record waits for them, two entries that remove and add each of them would only delay them.
     fn awaits_followers(&self, logs: &[Rc<Replica>], all: &[&mut Leads]) -> bool {
-        let time = ATTACHED_EACH_WITHIN * self.replicas.borrow().len() as u32;
+        let time = ATTACHED_EACH_WITHIN * self.roles.count() as u32;
         all.iter().any(|leads| !leads.leader.has_compared_logs())
             && logs.iter().all(|log| log.partition.high_watermark() == log.partition.log_end())
             && self.health.attention.since(all[0].since) < time
@@ -218,7 +181,7 @@ impl Replicas {
                 leads.leader.proposal_refused(proposal.state.version);
                 self.advance(&replica, leads, before);
             }
-            self.watch(&replica);
+            self.watchlist.watch(&replica);
         }
     }
 }

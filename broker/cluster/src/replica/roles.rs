@@ -15,7 +15,6 @@ use ringlog_replication::messages::{Ends, Level};
 use ringlog_replication::quorum::voter::{Epoch, NodeId};
 use ringlog_storage::{Partition, PartitionId, Role as StoreRole};
 
-use super::metadata_log::METADATA_PARTITION;
 use super::replicas::Replicas;
 use super::role::{Asking, Follows, Leads, Replica, Role, cluster_id, stored_id};
 use super::session::Session;
@@ -28,9 +27,7 @@ impl Replicas {
     pub async fn install(self: &Rc<Self>, cluster: Cluster) {
         self.addresses.learn(&cluster);
         let ids: Vec<_> = cluster.partitions.keys().copied().collect();
-        let is_known =
-            |id: &PartitionId| *id == METADATA_PARTITION || cluster.partitions.contains_key(&cluster_id(*id));
-        self.replicas.borrow_mut().retain(|id, _| is_known(id));
+        self.roles.remove_unknown(&cluster);
         *self.cluster.borrow_mut() = cluster;
         self.node_changed();
         self.end_earlier_sessions();
@@ -47,14 +44,14 @@ impl Replicas {
                 match change {
                     Change::Node(node) => {
                         match command {
-                            Command::Fence { .. } => self.fenced_at.borrow_mut().insert(node, now()),
-                            Command::Unfence { .. } => self.unfenced_at.borrow_mut().insert(node, now()),
-                            _ => None,
-                        };
+                            Command::Fence { .. } => self.liveness.note_fence(node),
+                            Command::Unfence { .. } => self.liveness.note_unfence(node),
+                            _ => {}
+                        }
                         self.node_changed();
                     }
                     Change::Partition(id) => self.role_changed(id),
-                    Change::TopicDeleted(topic) => self.forget_topic(topic),
+                    Change::TopicDeleted(topic) => self.roles.remove_topic(topic),
                     Change::ReplicaDamaged { partition, node } => {
                         self.forget_progress(stored_id(partition), node)
                     }
@@ -85,7 +82,7 @@ impl Replicas {
         self.addresses.learn(&self.cluster.borrow());
         self.end_replaced_sessions();
         self.end_roles_if_replaced();
-        self.watch_all();
+        self.watchlist.watch_all();
     }
 
     /// The metadata has another role for this node, or another in-sync set. After the failure of a node,
@@ -98,8 +95,7 @@ impl Replicas {
         let me = self.identity.me.node;
         let is_here = self.cluster().partitions.get(&id).is_some_and(|known| known.replicas.contains(&me));
         if is_here {
-            self.due_roles.borrow_mut().insert(id);
-            self.has_due_roles.notify_all();
+            self.roles.add_due(id);
         } else {
             self.take_role(id);
         }
@@ -109,8 +105,8 @@ impl Replicas {
     pub async fn take_roles(self: Rc<Self>) {
         let mut turn = Turn::default();
         loop {
-            let changed = self.has_due_roles.notified();
-            while let Some(id) = self.next_due_role() {
+            let changed = self.roles.more_due();
+            while let Some(id) = self.roles.take_next_due() {
                 self.take_role(id);
                 turn.step().await;
             }
@@ -118,17 +114,9 @@ impl Replicas {
         }
     }
 
-    fn next_due_role(&self) -> Option<state::PartitionId> {
-        self.due_roles.borrow_mut().pop_first()
-    }
-
-    pub(super) fn has_due_role(&self, id: PartitionId) -> bool {
-        self.due_roles.borrow().contains(&cluster_id(id))
-    }
-
     /// Takes over the role for a partition now, if it has changed: a client or another node needs it.
     pub(super) fn take_due_role(self: &Rc<Self>, id: PartitionId) {
-        if self.due_roles.borrow_mut().remove(&cluster_id(id)) {
+        if self.roles.take_due(id) {
             self.take_role(cluster_id(id));
         }
     }
@@ -194,16 +182,14 @@ impl Replicas {
     /// came back since, the earlier replica ends: its log is deleted.
     fn replica_of(&self, id: PartitionId, is_here: bool) -> Option<Rc<Replica>> {
         let partition = self.store.partition(id).filter(|_| is_here);
-        if let Some(known) = self.replica(id) {
+        if let Some(known) = self.roles.replica(id) {
             if partition.as_ref().is_some_and(|partition| Rc::ptr_eq(partition, &known.partition)) {
                 return Some(known);
             }
             self.end_role(&known);
-            self.replicas.borrow_mut().remove(&id);
+            self.roles.remove(id);
         }
-        let replica = Replica::new(partition?);
-        self.replicas.borrow_mut().insert(id, Rc::clone(&replica));
-        Some(replica)
+        Some(self.roles.replica_or_add(partition?))
     }
 
     /// Leads a partition, or takes over a new in-sync set.
@@ -226,7 +212,7 @@ impl Replicas {
             for session in leads.sessions.iter().filter(|one| one.has_backlog(replica.partition.id())) {
                 session.enqueue(replica.partition.id());
             }
-            self.watch(replica);
+            self.watchlist.watch(replica);
             return self.advance(replica, leads, before);
         }
         self.end_role(replica);
@@ -248,7 +234,7 @@ impl Replicas {
         };
         self.advance(replica, &mut leads, Ends { log_end: 0, durable_end: 0 });
         *replica.role.borrow_mut() = Role::Leads(leads);
-        self.watch(replica);
+        self.watchlist.watch(replica);
         if !replica.partition.id().is_records() {
             self.led_further_logs.add(replica.partition.id().records());
         }
@@ -261,7 +247,7 @@ impl Replicas {
         if id.is_records() {
             return Some(Leader::new(leadership, &log.as_log(), self.now_ms()));
         }
-        match &*self.replica(id.records())?.role.borrow() {
+        match &*self.roles.replica(id.records())?.role.borrow() {
             Role::Leads(first) => Some(first.leader.beside(&log.as_log(), leadership.level, self.now_ms())),
             Role::Idle | Role::Follows(_) => None,
         }
@@ -269,7 +255,7 @@ impl Replicas {
 
     /// The logs of a partition that this node has, the one of records first.
     pub(super) fn logs_of(&self, id: PartitionId) -> Vec<Rc<Replica>> {
-        id.logs(self.cluster().logs_of(id.topic).count()).filter_map(|log| self.replica(log)).collect()
+        id.logs(self.cluster().logs_of(id.topic).count()).filter_map(|log| self.roles.replica(log)).collect()
     }
 
     /// Follows the leader of `epoch`. `unclean_epoch` is that of the last unclean election.
@@ -302,7 +288,7 @@ impl Replicas {
         };
         *replica.role.borrow_mut() = Role::Follows(follows);
         self.attach(replica);
-        self.watch(replica);
+        self.watchlist.watch(replica);
     }
 
     /// Ends the present role. The log accepts no batches of producers then.
@@ -313,7 +299,7 @@ impl Replicas {
             for session in leads.sessions {
                 session.cursors.borrow_mut().remove(&id);
             }
-            self.deposed.borrow_mut().insert(id);
+            self.roles.add_deposed(id);
             self.store.report(&replica.partition);
             self.end_hold(id);
         }
@@ -322,7 +308,7 @@ impl Replicas {
     /// Whether this node has stopped leading the partition since the last call. Requests that still wait for
     /// their acknowledgement then have an unknown outcome.
     pub fn take_deposed(&self, partition: &Partition) -> bool {
-        self.deposed.borrow_mut().remove(&partition.id())
+        self.roles.take_deposed(partition.id())
     }
 
     /// Another process has the number of this node. The roles of that number are not those of this process.
@@ -330,17 +316,7 @@ impl Replicas {
         if self.is_member() {
             return;
         }
-        let replicas: Vec<_> = self.replicas.borrow().values().cloned().collect();
-        let others = replicas.iter().filter(|replica| replica.partition.id() != METADATA_PARTITION);
-        others.for_each(|replica| self.end_role(replica));
-    }
-
-    fn forget_topic(&self, topic: u64) {
-        let ids = PartitionId { topic, partition: 0 }..=PartitionId { topic, partition: u32::MAX };
-        for (_, replica) in self.replicas.borrow_mut().extract_if(ids, |_, _| true) {
-            // The review and the timer for stalls would keep a leader whose proposal is never answered.
-            replica.role.replace(Role::Idle);
-        }
+        self.roles.of_topics(|_| true).iter().for_each(|replica| self.end_role(replica));
     }
 
     /// A replica has lost records. Its session ends, so that only reports from a new attachment count.

@@ -49,9 +49,9 @@ impl Replicas {
                 Role::Idle | Role::Follows(_) => None,
             };
             let Some(left_ms) = left_ms else { continue };
-            if left_ms == 0 && !self.has_due_role(id) {
+            if left_ms == 0 && !self.roles.is_due(id) {
                 self.review_leader(id);
-                self.watch(&replica);
+                self.watchlist.watch(&replica);
             }
             self.stalls.time(&replica);
             next_ms = next_ms.min(left_ms);

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use ringlog_broker_base::limits::{ALONE_FOR, BACK_WITHIN, FED_EACH_WITHIN, LONG_ALONE_FOR, STUCK_AFTER};
+use ringlog_broker_base::limits::{ALONE_FOR, FED_EACH_WITHIN, LONG_ALONE_FOR, STUCK_AFTER};
 use ringlog_reactor::now;
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::PartitionId;
@@ -17,7 +17,7 @@ use super::role::{Leads, cluster_id};
 impl Replicas {
     /// The nodes that could lead a partition of this shard instead, and that this leader does not reach.
     pub fn unreached(&self) -> BTreeSet<NodeId> {
-        self.unreached.borrow().clone()
+        self.liveness.unreached()
     }
 
     /// Adds such nodes of one partition to `found`. Returns whether there may be some later.
@@ -36,20 +36,17 @@ impl Replicas {
             leads.alone_since = None;
             return false;
         }
-        let since = |at| self.health.attention.since(at);
-        let alone_for = since(*leads.alone_since.get_or_insert_with(now));
-        let queued_for = FED_EACH_WITHIN * self.replicas.borrow().len() as u32;
+        let alone_for = self.health.attention.since(*leads.alone_since.get_or_insert_with(now));
+        let queued_for = FED_EACH_WITHIN * self.roles.count() as u32;
         for (node, known) in running {
-            let has_come_back =
-                self.unfenced_at.borrow().get(&node).is_some_and(|at| since(*at) < BACK_WITHIN);
-            let idle_for = since(self.worked_at.borrow().get(&node).copied().unwrap_or(leads.since));
-            let is_unreached = match leads.leader.lacks_records(node, known.info.generation) {
-                true => {
-                    alone_for > ALONE_FOR && idle_for > STUCK_AFTER + queued_for
-                        || alone_for > LONG_ALONE_FOR + queued_for
-                }
+            let has_come_back = self.liveness.has_just_come_back(node);
+            let idle_for = self.liveness.idle_for(node, leads.since);
+            let is_unreached = if leads.leader.lacks_records(node, known.info.generation) {
+                alone_for > ALONE_FOR && idle_for > STUCK_AFTER + queued_for
+                    || alone_for > LONG_ALONE_FOR + queued_for
+            } else {
                 // A follower may be busy with other partitions.
-                false => alone_for.min(idle_for) > LONG_ALONE_FOR + queued_for,
+                alone_for.min(idle_for) > LONG_ALONE_FOR + queued_for
             };
             if is_unreached && !has_come_back {
                 found.insert(node);
