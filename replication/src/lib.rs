@@ -18,6 +18,7 @@
 //! - `epochs`: up to where two logs are equal. `lag`: since when a follower lacks something.
 //! - `messages`, `packet`: what nodes say to each other, and its bytes. `notice`: about their health.
 //!   `queue_request`: tasks for the queues of another node. `report`: disks, mirrors and readers of a node.
+//! - `collections`: B-trees and sorts with little machine code.
 //!
 //! A batch: `Leader::admit` → the leader's log → `Leader::appended` → `Follower::check_append` → the
 //! follower's log → `Follower::stored` → its report → `Leader::progress`; meanwhile `Leader::synced` →
@@ -27,6 +28,7 @@
 
 pub mod backlog;
 pub mod cluster;
+pub mod collections;
 pub mod epochs;
 pub mod follower;
 pub mod introduction;

@@ -20,6 +20,7 @@ use ringlog_broker_cluster::replica::steps;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Change, Command};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, TopicId};
+use ringlog_replication::collections::set_of;
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::voter::Offset;
 
@@ -229,7 +230,7 @@ impl Quorum {
         let mut topics = self.parts.controller.hosted_topics();
         topics.extend(self.cluster().topics.keys());
         let moving = |(id, known): (&PartitionId, &Partition)| known.is_moving().then_some(*id);
-        *self.moving.borrow_mut() = self.cluster().partitions.iter().filter_map(moving).collect();
+        *self.moving.borrow_mut() = set_of(self.cluster().partitions.iter().filter_map(moving));
         self.create_missing(&topics).await;
         let cluster = Arc::new(self.cluster().clone());
         publish_access(&self.parts.cores, cluster.access.clone()).await;

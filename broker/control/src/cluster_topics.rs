@@ -1,6 +1,6 @@
 //! Topics of a cluster: requests become commands of the metadata log.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ringlog_broker_base::limits::{NODES_START_WITHIN, PEER_RETRY_AFTER};
@@ -16,6 +16,7 @@ use ringlog_replication::cluster::placement::{
 };
 use ringlog_replication::cluster::spread::{LEADER_RACKS, MIN_IN_SYNC_RACKS, leader_racks, min_racks};
 use ringlog_replication::cluster::state::{self, Cluster, TopicId, TopicSettings};
+use ringlog_replication::collections::set_of;
 use ringlog_replication::levels;
 use ringlog_replication::quorum::membership::MAX_VOTERS;
 use ringlog_replication::quorum::voter::NodeId;
@@ -289,9 +290,7 @@ fn check_racks(
     placed: impl Iterator<Item = Vec<NodeId>>,
 ) -> Result<(), TopicError> {
     let racks_of = |nodes: &[NodeId]| {
-        BTreeSet::from_iter(
-            nodes.iter().map(|node| cluster.place_of(*node).rack).filter(|rack| !rack.is_empty()),
-        )
+        set_of(nodes.iter().map(|node| cluster.place_of(*node).rack).filter(|rack| !rack.is_empty()))
     };
     let (wanted, all) = (min_racks(config), racks_of(&Vec::from_iter(cluster.nodes.keys().copied())));
     if let Some(unknown) =

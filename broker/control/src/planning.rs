@@ -8,6 +8,7 @@ use ringlog_reactor::marks::{reached, shortened};
 use ringlog_reactor::{Workers, boxed, now};
 use ringlog_replication::cluster::placement::{self, Disk, Move, Usage};
 use ringlog_replication::cluster::state::Cluster;
+use ringlog_replication::collections::map_of;
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_replication::report::{NodeRequest, NodeUsage};
 
@@ -90,7 +91,7 @@ fn combine(reports: impl Iterator<Item = (NodeId, NodeUsage)>) -> Usage {
                 (weight.bytes.max(replica.bytes), weight.written.max(replica.written));
             weight.read = weight.read.saturating_add(replica.read);
         }
-        let held = replicas.iter().map(|replica| (replica.partition, replica.bytes)).collect();
+        let held = map_of(replicas.iter().map(|replica| (replica.partition, replica.bytes)));
         usage
             .disks
             .extend(disk.map(|(used, free)| (node, Disk { size: used.saturating_add(free), used, held })));

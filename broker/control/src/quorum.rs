@@ -31,6 +31,7 @@ use ringlog_reactor::{Instant, Notify, boxed, now, random_u64, sleep, spawn};
 use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, NODES, NodeInfo, Partition, PartitionId, TopicId};
+use ringlog_replication::collections::map_of;
 use ringlog_replication::introduction::Start;
 use ringlog_replication::packet::{Decision, Packet};
 use ringlog_replication::quorum::election::Quorum as Machine;
@@ -135,7 +136,7 @@ impl Quorum {
         for (node, info) in &nodes {
             parts.replicas.addresses().hear(*node, info.address(NODES));
         }
-        let accepted = nodes.values().map(|info| (info.data, Start::of(info))).collect();
+        let accepted = map_of(nodes.values().map(|info| (info.data, Start::of(info))));
         let lacks_snapshot = log.start_offset() > 0 && first.is_none();
         let mut ballot = parts.file.ballot();
         ballot.committed = newer(ballot.committed, first);

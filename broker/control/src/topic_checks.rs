@@ -10,6 +10,7 @@ use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, check_new, pa
 use ringlog_protocol::TopicName;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_replication::cluster::spread::{MIN_IN_SYNC_RACKS, min_racks};
+use ringlog_replication::collections::set_of;
 
 use crate::topic_error::TopicError;
 
@@ -23,7 +24,7 @@ pub(crate) struct Room {
 impl Room {
     pub(crate) fn of(metadata: &Metadata) -> Room {
         let cluster = &metadata.cluster;
-        let names = cluster.topics.iter().map(|topic| topic.name.clone()).collect();
+        let names = set_of(cluster.topics.iter().map(|topic| topic.name.clone()));
         Room { names, partitions: logs_of(metadata), next_id: cluster.next_topic_id }
     }
 

@@ -17,6 +17,7 @@ use ringlog_broker_base::metadata::topic_config::name_policy;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, Topic};
+use ringlog_replication::collections::map_of;
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::Epoch;
 use ringlog_storage::{Partition as Log, Role, Store};
@@ -112,7 +113,7 @@ pub fn snapshot(file: &QuorumFile, metadata: &Metadata) -> Bytes {
         cluster.partitions.extend(ids.map(|id| (id, partition.clone())));
     }
     let with_logs = metadata.node.hosted.iter().filter(|topic| topic.logs() > Logs::Records);
-    cluster.logs = with_logs.map(|topic| (topic.id, topic.logs())).collect();
+    cluster.logs = map_of(with_logs.map(|topic| (topic.id, topic.logs())));
     cluster.groups = metadata.groups();
     if !cluster.logs.is_empty() || !cluster.groups.is_empty() {
         cluster.level = levels::QUEUES;

@@ -18,6 +18,7 @@ use crate::cluster::command::{AccessChanges, Command};
 use crate::cluster::first_format::FirstInfo;
 use crate::cluster::groups::Group;
 use crate::cluster::state::Cluster;
+use crate::collections::set_of;
 use crate::levels::{self, GATEWAYS, Level, QUEUES, SECTIONS, SETTINGS};
 use crate::quorum::voter::Voter;
 
@@ -90,8 +91,7 @@ pub fn decode(bytes: &[u8]) -> Result<Command, DecodeError> {
         0 => Command::Snapshot(Box::new(Cluster::decode(bytes)?)),
         1 => {
             let (node, info, stopped_in_order, damaged) = read::<(_, FirstInfo, _, Vec<_>)>(archive)?;
-            let damaged = damaged.into_iter().collect();
-            Command::Register { node, info: info.into(), stopped_in_order, damaged }
+            Command::Register { node, info: info.into(), stopped_in_order, damaged: set_of(damaged) }
         }
         2 => read(archive).map(|(node, generation)| Command::Fence { node, generation })?,
         3 => read(archive).map(|(node, generation)| Command::Unfence { node, generation })?,
@@ -140,7 +140,7 @@ fn decode_later(bytes: &[u8], level: Level, kind: u8, archive: &[u8]) -> Result<
         (_, 0) => Ok(Command::Snapshot(Box::new(Cluster::decode(bytes)?))),
         (SECTIONS, 1) => {
             let (node, info, stopped_in_order, damaged) = read::<(_, _, _, Vec<_>)>(archive)?;
-            Ok(Command::Register { node, info, stopped_in_order, damaged: damaged.into_iter().collect() })
+            Ok(Command::Register { node, info, stopped_in_order, damaged: set_of(damaged) })
         }
         (SECTIONS, 20) => Ok(Command::ChangeAccess(AccessChanges(read(archive)?))),
         (QUEUES, 21) => {

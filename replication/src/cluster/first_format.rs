@@ -3,6 +3,7 @@
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::cluster::state::{Generation, KAFKA, NATIVE, NODES, Node, NodeInfo};
+use crate::collections::map_of;
 use crate::quorum::voter::DataId;
 
 /// See [`NodeInfo`].
@@ -48,7 +49,7 @@ impl From<FirstInfo> for NodeInfo {
             info;
         let listeners = [(NATIVE, address), (KAFKA, kafka_address), (NODES, peer_address)];
         let listeners = listeners.into_iter().filter(|(_, address)| !address.is_empty());
-        let listeners = listeners.map(|(name, address)| (name.to_owned(), address)).collect();
+        let listeners = map_of(listeners.map(|(name, address)| (name.to_owned(), address)));
         NodeInfo { data, generation, start_id, listeners, shards, rack }
     }
 }

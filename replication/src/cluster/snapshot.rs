@@ -14,6 +14,7 @@ use crate::cluster::codec::{DecodeError, archive_of, open_entry, read, write};
 use crate::cluster::first_format::FirstNode;
 use crate::cluster::groups::{Group, Logs};
 use crate::cluster::state::{Cluster, Node, Partition, PartitionId, Topic, TopicId};
+use crate::collections::map_of;
 use crate::levels::{self, Level, QUEUES, SECTIONS};
 use crate::quorum::voter::{Epoch, NodeId, Voter};
 
@@ -108,7 +109,7 @@ impl Cluster {
             (levels::FIRST, SNAPSHOT, archive) => {
                 let first: FirstSnapshot = read(archive)?;
                 let mut cluster = Cluster {
-                    nodes: first.nodes.into_iter().map(|(id, node)| (id, node.into())).collect(),
+                    nodes: map_of(first.nodes.into_iter().map(|(id, node)| (id, node.into()))),
                     voters: first.voters.into_iter().collect(),
                     last_topic_id: first.last_topic_id,
                     next_producer_id: first.next_producer_id,
@@ -129,19 +130,17 @@ impl Cluster {
             let (number, archive);
             (number, archive, rest) = next_section(rest).ok_or(DecodeError::Malformed)?;
             match number {
-                NODES => cluster.nodes = read::<Vec<(NodeId, Node)>>(archive)?.into_iter().collect(),
+                NODES => cluster.nodes = map_of(read::<Vec<(NodeId, Node)>>(archive)?),
                 TOPICS => cluster.add_stored(read(archive)?),
                 VOTERS => cluster.voters = read::<Vec<Voter>>(archive)?.into_iter().collect(),
-                ACCESS => cluster.access = read::<Vec<(String, String)>>(archive)?.into_iter().collect(),
+                ACCESS => cluster.access = map_of(read::<Vec<(String, String)>>(archive)?),
                 GROUPS if level >= QUEUES => {
                     let groups = read::<Vec<(String, Group)>>(archive)?.into_iter();
-                    cluster.groups = groups.map(|(name, group)| (name.into(), group.into())).collect();
+                    cluster.groups = map_of(groups.map(|(name, group)| (name.into(), group.into())));
                 }
-                LOGS if level >= QUEUES => {
-                    cluster.logs = read::<Vec<(TopicId, Logs)>>(archive)?.into_iter().collect()
-                }
+                LOGS if level >= QUEUES => cluster.logs = map_of(read::<Vec<(TopicId, Logs)>>(archive)?),
                 SETTINGS if level >= levels::SETTINGS => {
-                    cluster.settings.0 = read::<Vec<(String, String)>>(archive)?.into_iter().collect();
+                    cluster.settings.0 = map_of(read::<Vec<(String, String)>>(archive)?);
                 }
                 COUNTERS => (cluster.last_topic_id, cluster.next_producer_id) = read(archive)?,
                 _ => return Err(DecodeError::Malformed),

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::state::{Cluster, NodeInfo, Partition, PartitionId, TopicSettings};
+use crate::collections::map_of;
 use crate::minimum::Minimum;
 use crate::quorum::membership::MAX_VOTERS;
 use crate::quorum::voter::{NodeId, Voter, Voters};
@@ -132,7 +133,7 @@ impl Cluster {
             let (spare, (machine, rack)) = (nodes.len().saturating_sub(1) / 2, self.most_together(nodes));
             (machine <= spare, rack <= spare, spare, nodes.len() % 2)
         };
-        let all = BTreeMap::from_iter(voters.iter().chain(ready.iter().copied()).map(|one| (one.node, one)));
+        let all = map_of(voters.iter().chain(ready.iter().copied()).map(|one| (one.node, one)));
         let mut order = vec![leader];
         while order.len() < MAX_VOTERS
             && let Some(next) = (all.keys().copied().filter(|node| !order.contains(node)))

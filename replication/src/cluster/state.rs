@@ -14,6 +14,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::cluster::groups::{Groups, Logs};
 use crate::cluster::settings::Settings;
+use crate::collections::sort_nodes;
 use crate::levels::{self, Level};
 use crate::quorum::voter::{DataId, Epoch, NodeId, Voters};
 
@@ -149,7 +150,7 @@ impl Partition {
     pub fn origin(&self) -> Vec<NodeId> {
         let mut nodes =
             Vec::from_iter(self.replicas.iter().copied().filter(|node| !self.adding.contains(node)));
-        nodes.sort_by_key(|node| Some(*node) != self.leader);
+        sort_nodes(&mut nodes, |node| Some(node) != self.leader);
         nodes
     }
 

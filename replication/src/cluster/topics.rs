@@ -88,7 +88,7 @@ impl Cluster {
     /// # Errors
     /// [`Refusal::BadReplicas`].
     pub fn check_replicas(&self, replicas: &[NodeId], settings: &TopicSettings) -> Result<(), Refusal> {
-        let different: BTreeSet<&NodeId> = replicas.iter().collect();
+        let different: BTreeSet<NodeId> = replicas.iter().copied().collect();
         let are_known = replicas.iter().all(|node| self.nodes.contains_key(node));
         let is_one_active = replicas.iter().any(|node| self.is_active(*node));
         let is_enough = settings.min_insync >= 1 && self.can_commit(settings, replicas);

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_reactor::marks::{mutant, reached};
 
+use crate::collections::map_of;
 use crate::quorum::voter::{NodeId, Voter, Voters};
 
 /// The id and the first voters of a new cluster. A node that is not one of them joins without a vote. It is
@@ -77,7 +78,7 @@ impl Bootstrap {
     /// If the node is not in its own list.
     pub fn new(me: Voter, list: BTreeSet<NodeId>, stored: Option<Founding>) -> Bootstrap {
         assert!(list.contains(&me.node), "node {} is not in its own list {list:?}", me.node);
-        let heard = BTreeMap::from([(me.node, me)]);
+        let heard = map_of([(me.node, me)]);
         Bootstrap { me, list, heard, is_stored: stored.is_some(), founding: stored }
     }
 

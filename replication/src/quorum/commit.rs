@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use ringlog_reactor::marks::{mutant, reached};
 
+use crate::collections::map_of;
 use crate::quorum::voter::{Offset, Voter, Voters};
 
 /// The state of a leader in one epoch.
@@ -33,7 +34,7 @@ impl Leadership {
     /// Otherwise the leader would resign before they can answer.
     pub fn new(now: Duration, begins_at: Offset, high_watermark: Offset, voters: &Voters) -> Leadership {
         let unknown = Progress { durable_end: 0, heard_at: now };
-        let replicas = voters.iter().map(|voter| (voter, unknown)).collect();
+        let replicas = map_of(voters.iter().map(|voter| (voter, unknown)));
         Leadership { begins_at, high_watermark, replicas }
     }
 

@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 
 use rkyv::{Archive, Deserialize, Serialize};
 
+use crate::collections::set_of;
+
 /// The number of a node in its cluster, from 1.
 pub type NodeId = u32;
 /// The random id of a data folder.
@@ -73,18 +75,18 @@ impl Voters {
 
     /// These voters and one more.
     pub fn with(&self, voter: Voter) -> Voters {
-        Voters(self.iter().chain([voter]).collect())
+        self.iter().chain([voter]).collect()
     }
 
     /// These voters without one.
     pub fn without(&self, voter: Voter) -> Voters {
-        Voters(self.iter().filter(|other| *other != voter).collect())
+        self.iter().filter(|other| *other != voter).collect()
     }
 }
 
 impl FromIterator<Voter> for Voters {
     fn from_iter<I: IntoIterator<Item = Voter>>(voters: I) -> Voters {
-        Voters(voters.into_iter().collect())
+        Voters(set_of(voters))
     }
 }
 

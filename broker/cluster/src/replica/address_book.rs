@@ -13,6 +13,7 @@ use std::fmt::Display;
 
 use ringlog_broker_base::config::NodeAddress;
 use ringlog_replication::cluster::state::{Cluster, NODES};
+use ringlog_replication::collections::map_of;
 use ringlog_replication::quorum::voter::NodeId;
 
 type Addresses = BTreeMap<NodeId, NodeAddress>;
@@ -39,7 +40,7 @@ impl AddressBook {
     /// The addresses of the first nodes, in the order of their numbers, which begin at 1, and those of some
     /// members.
     pub fn new(first: &[NodeAddress], members: &[NodeAddress]) -> AddressBook {
-        let first = (1..).zip(first.iter().cloned()).filter(|(_, address)| is_specified(address)).collect();
+        let first = map_of((1..).zip(first.iter().cloned()).filter(|(_, address)| is_specified(address)));
         AddressBook { first, members: members.to_vec(), ..AddressBook::default() }
     }
 

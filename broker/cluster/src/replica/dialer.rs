@@ -42,7 +42,10 @@ async fn keep_connected(replicas: Rc<Replicas>, to: (NodeId, u32)) {
     let (mut last, mut turn, mut complaint) = (None, 0, Complaint::default());
     while replicas.wanted_sessions().contains(&to) {
         let mut known = replicas.addresses().find(to.0);
-        known.sort_by_key(|address| Some(address) != last.as_ref());
+        if let Some(at) = known.iter().position(|address| Some(address) == last.as_ref()) {
+            let reached_last = known.remove(at);
+            known.insert(0, reached_last);
+        }
         if let Some(address) = known.get(turn % known.len().max(1)) {
             let connecting = connect(&replicas, address, to);
             let connected = timeout(PEER_CONNECT_WITHIN, connecting).await;

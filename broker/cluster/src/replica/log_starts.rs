@@ -12,6 +12,7 @@ use std::rc::Rc;
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::{PEER_RETRY_AFTER, START_CONFIRMED_WITHIN};
 use ringlog_reactor::{boxed, now, sleep, spawn};
+use ringlog_replication::collections::set_of;
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::{Partition, PartitionId};
@@ -40,7 +41,7 @@ impl Replicas {
             confirmed.extend(answered.into_iter().flatten());
             let is_left =
                 |id: &PartitionId| self.in_sync_followers(*id).iter().any(|one| !confirmed.contains(one));
-            let left = BTreeSet::from_iter(logs.iter().map(|log| log.id()).filter(is_left));
+            let left = set_of(logs.iter().map(|log| log.id()).filter(is_left));
             if now() >= until || left.iter().all(|id| self.led(*id).is_none()) {
                 return left;
             }
@@ -98,7 +99,7 @@ impl Replicas {
             let Role::Follows(follows) = &*replica.role.borrow() else { return None };
             Some((Rc::clone(&replica.partition), follows.follower.start()))
         };
-        while let Some(due) = self.due_starts.replace(Some([].into())).filter(|due| !due.is_empty()) {
+        while let Some(due) = self.due_starts.replace(Some(BTreeSet::new())).filter(|due| !due.is_empty()) {
             if self.store.delete_records(&Vec::from_iter(due.into_iter().filter_map(start_of))).await.is_err()
             {
                 break;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::usage::{Scales, Usage};
 use crate::cluster::spread::min_racks;
 use crate::cluster::state::{Cluster, Node, Partition, PartitionId};
+use crate::collections::{map_of, sort_nodes};
 use crate::quorum::voter::NodeId;
 
 /// Why a partition cannot be placed, and what to do.
@@ -77,7 +78,7 @@ impl<'a> Loads<'a> {
     pub fn of(
         cluster: &'a Cluster,
         partitions: impl Iterator<Item = (PartitionId, &'a Partition)>,
-        is_candidate: impl Fn(&Node) -> bool,
+        is_candidate: fn(&Node) -> bool,
         usage: &'a Usage,
     ) -> Loads<'a> {
         let candidates = cluster
@@ -89,7 +90,7 @@ impl<'a> Loads<'a> {
             replicas: Count::new(node),
             successors: BTreeMap::new(),
         };
-        let of: BTreeMap<NodeId, Load> = candidates.map(|(id, node)| (*id, empty(node))).collect();
+        let of = map_of(candidates.map(|(id, node)| (*id, empty(node))));
         let mut loads =
             Loads { cluster, scales: Scales::new(cluster, of.keys().copied(), usage), of, new: None };
         for (partition, known) in partitions {
@@ -176,9 +177,10 @@ impl<'a> Loads<'a> {
         });
         let Some((&node, _)) = best else {
             let is_leader_missing = is_to_lead && known.values().any(|node| !node.is_fenced);
-            return Err(match is_leader_missing {
-                true => PlacementError::AllDraining,
-                false => PlacementError::NotEnoughNodes { known: self.of.len() },
+            return Err(if is_leader_missing {
+                PlacementError::AllDraining
+            } else {
+                PlacementError::NotEnoughNodes { known: self.of.len() }
             });
         };
         self.add(node, partition, is_to_lead, 1);
@@ -192,9 +194,9 @@ impl<'a> Loads<'a> {
     pub fn order_followers(&mut self, partition: PartitionId, replicas: &mut [NodeId]) {
         let Some((&mut first, followers @ [_, ..])) = replicas.split_first_mut() else { return };
         let (settings, taken) = (self.settings(partition), &self.of[&first].successors);
-        followers.sort_by_key(|node| {
-            let known = &self.cluster.nodes[node];
-            (!may_lead(known), is_full(known), self.cluster.is_far(settings, *node), taken.get(node))
+        sort_nodes(followers, |node| {
+            let known = &self.cluster.nodes[&node];
+            (!may_lead(known), is_full(known), self.cluster.is_far(settings, node), taken.get(&node))
         });
         self.add_successor(Some((first, followers[0])));
     }

@@ -13,6 +13,7 @@ pub use self::loads::PlacementError;
 use self::loads::{Loads, is_full, may_lead};
 pub use self::usage::{Disk, Usage, Weight};
 use crate::cluster::state::{Cluster, Node, Partition, PartitionId, TopicId};
+use crate::collections::sort_nodes;
 use crate::quorum::voter::NodeId;
 
 /// New nodes for a partition.
@@ -105,7 +106,7 @@ pub fn empty_or_shrink(
     loads.leave_out(node);
     let mut moves = Vec::new();
     let on_node = all_of(cluster).filter(|(_, known)| known.replicas.contains(&node));
-    for (partition, known) in heaviest_first(on_node, &loads) {
+    for (partition, known) in heaviest_first(on_node.collect(), &loads) {
         let mut replicas: Vec<NodeId> = known.target().collect();
         let own = replicas.iter().position(|replica| *replica == node);
         let stuck = || replicas.iter().position(|replica| holds_up(cluster, known, *replica));
@@ -125,7 +126,7 @@ pub fn empty_or_shrink(
             Err(_) if may_shrink(partition, replicas.len() + 1) => {}
             Err(_) => return Err(partition),
         }
-        replicas.sort_by_key(|node| cluster.is_far(&cluster.settings(partition).others, *node));
+        put_leader_racks_first(cluster, partition, &mut replicas);
         moves.push(Move { partition, replicas });
     }
     moves.sort_unstable_by_key(|planned| planned.partition);
@@ -170,7 +171,7 @@ pub fn widen(cluster: &Cluster, topic: TopicId, wanted: usize) -> Vec<Move> {
 pub fn order_by_racks(cluster: &Cluster, topic: TopicId) -> Vec<Move> {
     let order = |(partition, known): (PartitionId, &Partition)| {
         let mut replicas = Vec::from_iter(known.target());
-        replicas.sort_by_key(|node| cluster.is_far(&cluster.settings(partition).others, *node));
+        put_leader_racks_first(cluster, partition, &mut replicas);
         (!known.target().eq(replicas.iter().copied())).then_some(Move { partition, replicas })
     };
     cluster.partitions_of(topic).filter_map(order).collect()
@@ -190,7 +191,7 @@ pub fn weigh(cluster: &Cluster, usage: &mut Usage) {
 /// leaders of each shard, of each node, and of their replicas.
 pub fn balance(cluster: &Cluster, usage: &Usage) -> Vec<Move> {
     let mut loads = Loads::of(cluster, all_of(cluster), can_move_to, usage);
-    let all = heaviest_first(all_of(cluster), &loads);
+    let all = heaviest_first(all_of(cluster).collect(), &loads);
     let mut plan = |improve: &dyn Fn(&mut Loads<'_>, PartitionId, &mut Vec<NodeId>) -> bool| {
         let improved = all.iter().filter_map(|&(partition, known)| {
             let mut replicas: Vec<NodeId> = known.target().collect();
@@ -237,11 +238,14 @@ pub fn is_worth_balancing(cluster: &Cluster, usage: &Usage) -> bool {
         && (usage.is_uneven() || moves.iter().any(is_crowded) || moves.len() * 10 >= of_one_node)
 }
 
+fn put_leader_racks_first(cluster: &Cluster, partition: PartitionId, replicas: &mut [NodeId]) {
+    sort_nodes(replicas, |node| cluster.is_far(&cluster.settings(partition).others, node));
+}
+
 fn heaviest_first<'a>(
-    partitions: impl Iterator<Item = (PartitionId, &'a Partition)>,
+    mut all: Vec<(PartitionId, &'a Partition)>,
     loads: &Loads<'_>,
 ) -> Vec<(PartitionId, &'a Partition)> {
-    let mut all = Vec::from_iter(partitions);
     all.sort_by_cached_key(|(partition, _)| Reverse(loads.scales().heaviness(*partition)));
     all
 }

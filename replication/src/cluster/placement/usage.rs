@@ -15,6 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::state::{Cluster, PartitionId};
+use crate::collections::map_of;
 use crate::quorum::voter::NodeId;
 
 /// A fair share, in the unit of all shares.
@@ -92,7 +93,7 @@ impl Usage {
         let disks =
             now.disks.iter().map(|(node, disk)| (*node, Disk { size: size(node, disk), ..disk.clone() }));
         Usage {
-            disks: disks.collect(),
+            disks: map_of(disks),
             weights: self.weights.clone(),
             pinned: self.pinned.clone(),
             bands: self.bands,
@@ -148,7 +149,7 @@ impl<'a> Scales<'a> {
             usage.weights.values().fold(0, |sum: i64, weight| sum.saturating_add(weight.amounts()[at]))
         };
         let light = std::array::from_fn(|at| sum(at) / cluster.partitions.len().max(1) as i64 / LIGHT);
-        Scales { usage, of: nodes.map(scale).collect(), light }
+        Scales { usage, of: map_of(nodes.map(scale)), light }
     }
 
     /// All replicas were added, so the fair shares are known.
