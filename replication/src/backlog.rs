@@ -1,8 +1,8 @@
 //! What a node asks the leader of a partition for the lag of consumer groups. `docs/wire.md` describes the
 //! packets.
 //!
-//! They are the payload of an answer to request 0, which is never asked. Earlier releases ignore that, so
-//! they need no level: the lag in partitions that such a node leads is just not known.
+//! The packets are the payload of an answer to request 0, which no node sends. Earlier releases ignore that,
+//! so they need no level: the lag in partitions that such a node leads is just not known.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -19,7 +19,7 @@ pub const ENVELOPE: Packet = Packet::Answered { number: 0, error: 0 };
 /// What a reader has left to read in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Backlog {
-    /// The next offset that it reads.
+    /// The next offset that the reader reads.
     pub next: Offset,
     /// The offset after the last record.
     pub end: Offset,
@@ -32,11 +32,12 @@ pub struct Backlog {
 /// A committed offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Reader {
-    /// Its partition.
+    /// The partition.
     pub partition: PartitionId,
     /// The offset.
     pub offset: Offset,
-    /// The last answer for it. What is still true in it need not be read from the disk again.
+    /// The last answer for this reader. The leader need not read again from the disk what is still true in
+    /// it.
     pub known: Option<Backlog>,
 }
 

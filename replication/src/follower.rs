@@ -52,7 +52,7 @@ pub struct Follower {
     node: u32,
     leader_epoch: i32,
     level: Level,
-    /// The last attachment that it began.
+    /// The last attachment that this follower began.
     attachment: Attachment,
     /// In that attachment, the leader has confirmed that this log is a prefix of its own.
     is_attached: bool,
@@ -76,7 +76,7 @@ impl Follower {
         }
     }
 
-    /// The epoch of the leadership that it follows.
+    /// The epoch of the leader that this replica follows.
     pub fn leader_epoch(&self) -> i32 {
         self.leader_epoch
     }

@@ -4,7 +4,7 @@
 //! what later ones write in front of it. The newest level that a node knows stands there.
 //!
 //! # Invariant
-//! A data folder whose history lacks the newest start that the cluster has accepted is an old copy. It has
+//! A data directory whose history lacks the newest start that the cluster has accepted is an old copy. It has
 //! forgotten votes and records, so it takes part in nothing.
 //!
 //! Tested by `an_old_copy_lacks_the_newest_accepted_start` and
@@ -35,13 +35,13 @@ const CONSOLE_REQUEST: u8 = 8;
 /// number of a start.
 const IN_FRONT: [u8; 8] = [0xff; 8];
 
-/// One start of a data folder.
+/// One start of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Start {
-    /// Its number.
+    /// The number of the start.
     pub generation: Generation,
-    /// A random number. The starts of two copies of a folder have the same `generation`. 0 if it is unknown:
-    /// nodes of the first release with clusters do not send it.
+    /// A random number. The starts of two copies of a directory have the same `generation`. 0 if it is
+    /// unknown: nodes of the first release with clusters do not send it.
     pub id: u64,
 }
 
@@ -57,8 +57,8 @@ impl Start {
     }
 }
 
-/// The starts of a data folder that its cluster may have accepted: the last one that it surely has, all later
-/// ones that asked for it, and the present one.
+/// The starts of a data directory that its cluster may have accepted: the last one that it surely has, all
+/// later ones that asked for it, and the present one.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct History {
     /// The cluster has accepted one of the earlier starts.
@@ -68,7 +68,7 @@ pub struct History {
 }
 
 impl History {
-    /// The history of a folder of which only the present start is known.
+    /// The history of a directory of which only the present start is known.
     pub fn unknown(present: Start) -> History {
         History { was_accepted: false, starts: vec![present] }
     }
@@ -86,7 +86,7 @@ impl History {
         *self.starts.last().expect("a history has the present start")
     }
 
-    /// Whether the folder has forgotten a start that the cluster has accepted.
+    /// Whether the directory has forgotten a start that the cluster has accepted.
     pub fn lacks(&self, accepted: Start) -> bool {
         let oldest = self.starts.first().expect("a history has the present start");
         accepted.generation >= oldest.generation && !self.starts.iter().any(|start| start.is(accepted))
@@ -103,14 +103,14 @@ pub struct Introduction {
     pub software: String,
     /// Where other nodes reach the sender.
     pub address: String,
-    /// Its starts.
+    /// The starts of the sender.
     pub history: History,
 }
 
 /// Why a connection is refused.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Denial {
-    /// The other node must not try again: its data folder can never belong to the cluster.
+    /// The other node must not try again: its data directory can never belong to the cluster.
     pub is_final: bool,
     /// The reason, and what to do.
     pub reason: String,
@@ -124,7 +124,7 @@ pub struct Reception {
     pub newest: Level,
     /// The node that answers.
     pub from: Voter,
-    /// Its starts.
+    /// The starts of the sender.
     pub history: History,
     /// `None`: the connection is accepted.
     pub denial: Option<Denial>,
@@ -151,7 +151,7 @@ pub struct InnerClient {
 /// The first packets of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Opening {
-    /// All others.
+    /// A packet of any other kind.
     Packet(Packet),
     /// See [`Introduction`].
     Introduction(Introduction),

@@ -73,7 +73,7 @@ impl InSyncSet {
         InSyncSet { committed, joining: Vec::new(), pending: None, minimum, is_too_small: !is_met }
     }
 
-    /// The settings of the topic.
+    /// The in-sync replicas that the topic's settings demand.
     pub fn minimum(&self) -> &Minimum {
         &self.minimum
     }
@@ -94,7 +94,7 @@ impl InSyncSet {
         &self.committed
     }
 
-    /// Whether both wait for the same replicas, and need equally many.
+    /// Whether both sets wait for the same replicas, and need equally many.
     pub fn is_like(&self, other: &InSyncSet) -> bool {
         let (ours, theirs) = ((&self.committed, &self.joining), (&other.committed, &other.joining));
         ours == theirs && self.is_pending() == other.is_pending() && self.minimum == other.minimum

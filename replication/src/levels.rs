@@ -4,7 +4,7 @@
 //! - **1**: commit ee1e531. The first format of the metadata log, and the packets of
 //!   [`Packet`](crate::packet::Packet).
 //! - **2**: version 0.2. Listeners by name, snapshots with numbered sections,
-//!   [`Command::SetLevel`](crate::cluster::command::Command::SetLevel), users, rules, quotas and audit
+//!   [`Command::SetLevel`](crate::cluster::command::Command::SetLevel), users, ACLs, quotas and audit
 //!   records.
 //! - **3**: queues and scheduled records: the entries of groups, further logs, queue requests, and the
 //!   settings of topics for queues.
@@ -17,7 +17,7 @@
 //! # Invariants
 //! - A new kind of entry, a new field of one, and a new rule for applying one need a new level. Until the
 //!   cluster has that level, everything is written and applied as before.
-//! - The level rises only when each registered node knows the new one and its data folder says so. So no
+//! - The level rises only when each registered node knows the new one and its data directory says so. So no
 //!   earlier release ever meets an entry that it cannot read.
 //! - The level never falls. A node that does not know it takes part in nothing.
 //!

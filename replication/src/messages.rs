@@ -10,9 +10,9 @@ use crate::epochs::{EpochStart, is_history};
 /// When a record of a topic is committed and may be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Level {
-    /// When it is on stable storage at every in-sync replica.
+    /// When the record is on stable storage at every in-sync replica.
     Disk,
-    /// When it is in the memory of every in-sync replica.
+    /// When the record is in the memory of every in-sync replica.
     Memory,
 }
 
@@ -55,9 +55,9 @@ pub struct Attachment {
 pub struct Log<'a> {
     /// The first offset that may be read.
     pub start: i64,
-    /// Its own high watermark, or a smaller offset.
+    /// The replica's own high watermark, or a smaller offset.
     pub high_watermark: i64,
-    /// Its ends.
+    /// The ends of the log.
     pub ends: Ends,
     /// The first offsets of its leader epochs. The first epoch begins at `start`.
     pub epochs: &'a [EpochStart],
@@ -80,7 +80,7 @@ pub struct Attach<'a> {
     pub node: u32,
     /// Identifies the answer.
     pub attachment: Attachment,
-    /// The leadership that it wants to follow.
+    /// The leader epoch that the follower knows.
     pub leader_epoch: i32,
     /// The follower's log.
     pub log: Log<'a>,

@@ -33,7 +33,7 @@ pub enum Severity {
 pub struct Symptom {
     /// What it means.
     pub severity: Severity,
-    /// A word for programs, such as `disk_hangs`. It is text, so that later releases can add more.
+    /// A word for programs, such as `disk_hangs`. The cause is text, so that later releases can add more.
     pub cause: String,
     /// For people: what is wrong, and what to do.
     pub words: String,
@@ -46,7 +46,7 @@ pub enum Notice {
     Symptoms {
         /// The node that has them.
         node: NodeId,
-        /// All of them.
+        /// All symptoms of that node.
         symptoms: Vec<Symptom>,
     },
     /// Before an answer that shortens the follower's log: the leader has been in sync since a leader epoch,

@@ -39,9 +39,9 @@ pub struct Hello {
     pub from: Voter,
     /// The number of its start.
     pub generation: Generation,
-    /// The node that it wants to reach.
+    /// The node that the sender wants to reach.
     pub to: NodeId,
-    /// The shard that it wants to reach.
+    /// The shard that the sender wants to reach.
     pub shard: u32,
 }
 
@@ -50,9 +50,9 @@ pub struct Hello {
 pub struct LogState {
     /// The first offset that may be read.
     pub start: Offset,
-    /// Its own high watermark.
+    /// The follower's own high watermark.
     pub high_watermark: Offset,
-    /// Its ends.
+    /// The ends of the log.
     pub ends: Ends,
     /// The first offsets of its leader epochs.
     pub epochs: Vec<EpochStart>,
@@ -79,7 +79,7 @@ pub enum Decision {
     Unknown,
 }
 
-/// What one node asks another about a transaction.
+/// A request to the leader of a partition: about a transaction, or for the audit topic.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum TransactionRequest {
     /// A producer wants to write to a partition. For the coordinator of its transaction.
@@ -90,7 +90,7 @@ pub enum TransactionRequest {
         adds: bool,
         /// The producer.
         producer: i64,
-        /// Its epoch.
+        /// The producer's epoch.
         epoch: i16,
         /// The partition.
         partition: PartitionId,
@@ -101,7 +101,7 @@ pub enum TransactionRequest {
         partition: PartitionId,
         /// The producer.
         producer: i64,
-        /// The epoch that it has from now on.
+        /// The producer's epoch from now on.
         epoch: i16,
         /// The partition with the log of the coordinator.
         coordinator: PartitionId,
@@ -151,7 +151,7 @@ pub enum Packet {
     },
     /// A message of the metadata quorum.
     Quorum {
-        /// The receiver. A node with another data folder ignores the message.
+        /// The receiver. A node with another data directory ignores the message.
         to: Voter,
         /// The message.
         message: Message,
@@ -190,7 +190,7 @@ pub enum Packet {
         partition: PartitionId,
         /// Identifies the answer.
         attachment: Attachment,
-        /// The leadership that it wants to follow.
+        /// The leader epoch that the follower knows.
         leader_epoch: Epoch,
         /// The follower's log.
         log: LogState,

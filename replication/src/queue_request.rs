@@ -1,6 +1,6 @@
 //! What a node asks the leader of a partition about its queues. `docs/wire.md` describes the packets.
 //!
-//! They are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from level 3 on.
+//! The packets are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from level 3 on.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -56,7 +56,7 @@ mod tests {
         ]
     }
 
-    /// Nodes of other releases read them.
+    /// Nodes of other releases read these bytes.
     #[test]
     fn the_bytes_of_queue_requests_stay_the_same() {
         let bytes: Vec<u8> = one_of_each().iter().flat_map(QueuePacket::encode).collect();

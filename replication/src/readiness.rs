@@ -24,11 +24,11 @@ pub struct Hold {
 pub struct Readiness {
     /// The version of the sender's software, for people.
     pub software: String,
-    /// The newest level that it knows.
+    /// The newest level that the sender knows.
     pub newest: Level,
-    /// The level that its data folder names. An earlier release refuses that folder.
+    /// The level that its data directory names. An earlier release refuses that directory.
     pub stored: Level,
-    /// From the leader of the metadata quorum: the level that each folder has to name next.
+    /// From the leader of the metadata quorum: the level that each directory has to name next.
     pub wanted: Level,
     /// See [`Hold`].
     pub hold: Hold,

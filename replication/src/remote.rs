@@ -1,7 +1,7 @@
 //! What a leader says about the part of its log that an object store has. `docs/wire.md` describes the
 //! packet.
 //!
-//! It is the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and is sent from level 8 on.
+//! The packet is the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and is sent from level 8 on.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -53,7 +53,7 @@ mod tests {
         RemotePacket { partition, leader_epoch: 7, part: vec![1, 2], producers: vec![3] }.encode()
     }
 
-    /// Nodes of other releases read them.
+    /// Nodes of other releases read these bytes.
     #[test]
     fn the_bytes_of_packets_about_the_object_store_stay_the_same() {
         let bytes =

@@ -1,7 +1,7 @@
 //! What nodes ask each other about their disks and mirrors, and say about their leaders and readers.
 //! `docs/wire.md` describes the packets.
 //!
-//! They are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from level 6 on.
+//! The packets are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from level 6 on.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -14,19 +14,19 @@ const REPORT: u8 = 7;
 /// A request for a whole node.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum NodeRequest {
-    /// Its disk, and the size and the load of its replicas. The answer is a [`NodeUsage`].
+    /// The node's disk, and the size and the load of its replicas. The answer is a [`NodeUsage`].
     Usage,
-    /// How far its partitions of mirrors are. The answer is JSON.
+    /// The progress of the node's mirrored partitions. The answer is JSON.
     Mirrors,
-    /// Other nodes are about to lead these partitions, or all of them if there are none. It holds new batches
-    /// back for a moment, and answers without any bytes when the others are committed.
+    /// Other nodes are about to lead these partitions, or all of them if there are none. The receiver holds
+    /// new batches back for a moment, and answers without any bytes when the others are committed.
     HandOver(Vec<PartitionId>),
-    /// A step of a restore point, or another request about the object store. It and its answer are JSON.
+    /// A step of a restore point, or another request about the object store. Request and answer are JSON.
     /// Only from level 8 on.
     Remote(String),
 }
 
-/// A request, its answer, or a wish without an answer.
+/// A request, its answer, or a notification without an answer.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum ReportPacket {
     /// A number for the answer, and the request.
@@ -49,9 +49,9 @@ pub struct NodeUsage {
 /// The size and the load of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ReplicaUsage {
-    /// Its partition.
+    /// The partition.
     pub partition: PartitionId,
-    /// Its bytes.
+    /// The size of the replica, in bytes.
     pub bytes: u64,
     /// The bytes a second that were committed while it was in sync.
     pub written: u64,
@@ -110,7 +110,7 @@ mod tests {
         ]
     }
 
-    /// Nodes of other releases read them.
+    /// Nodes of other releases read these bytes.
     #[test]
     fn the_bytes_of_reports_stay_the_same() {
         let bytes = one_of_each().concat();

@@ -1,4 +1,4 @@
-//! Gives all cores the users, rules and quotas.
+//! Gives all cores the users, ACLs and quotas.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use ringlog_broker_base::security::state::Security;
 use ringlog_reactor::Workers;
 use ringlog_security::access::{Access, Entries};
 
-/// Many entries need tens of milliseconds.
+/// A thread that parses the entries, because many of them take tens of milliseconds.
 static READER: Workers = Workers::new("access", 1);
 const FEW_ENTRIES: usize = 50;
 

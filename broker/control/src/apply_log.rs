@@ -46,7 +46,7 @@ struct Effects {
 }
 
 impl Effects {
-    /// Whether they must be complete before the next command changes the cluster.
+    /// Whether these effects must be complete before the next command changes the cluster.
     fn are_due_before(&self, next: &Command) -> bool {
         // The new topic may have the name of the deleted one.
         let replaces = self.deletes_topic && matches!(next, Command::CreateTopic { .. });
@@ -314,7 +314,7 @@ impl Quorum {
         }
     }
 
-    /// Tries again to create and delete topics. An error is only a matter of time, such as a full disk.
+    /// Tries again to create and delete topics. Their errors are temporary, such as a full disk.
     async fn host_again(&self) {
         // A creation may need the space that a deletion frees.
         if self.has_surplus.take() {

@@ -29,7 +29,7 @@ impl Quorum {
     ) -> Result<(), E> {
         self.require(levels::QUEUES, "queues need").await?;
         let until = now() + DECIDED_WITHIN;
-        // Without that, a change could seem to be made already.
+        // In an old state, a change could seem to be made already.
         self.catch_up().await;
         loop {
             let seen = self.cluster().groups.get(name).cloned().unwrap_or_default();

@@ -27,7 +27,7 @@ use crate::quorum::Quorum;
 use crate::quorum_error::QuorumError;
 use crate::topic_checks::{added_partitions, check_request, check_room};
 
-/// See [`default_replicas`]; there may be fewer nodes.
+/// The default number of replicas, if there are enough nodes: see [`default_replicas`].
 pub(crate) const DEFAULT_REPLICAS: usize = 3;
 
 impl Quorum {
@@ -167,8 +167,8 @@ impl Quorum {
         }
     }
 
-    /// Partitions of a topic have other nodes. If it asks for more in-sync replicas than there were, those
-    /// that there are now count.
+    /// Chooses `min.insync.replicas` of a topic again after a move. It may have been capped at the earlier
+    /// number of replicas.
     ///
     /// # Errors
     /// As [`Quorum::alter_topic`].
@@ -235,7 +235,7 @@ impl Quorum {
     }
 }
 
-/// The number of nodes. Those that do not run now count too. Otherwise a topic could have too few replicas
+/// The number of nodes, including those that do not run now. Otherwise a topic could have too few replicas
 /// forever.
 fn count_nodes(cluster: &Cluster) -> usize {
     let witnesses = cluster.nodes.keys().filter(|node| !cluster.settings.stores_topics(**node)).count();
@@ -360,7 +360,7 @@ fn settings_for(cluster: &Cluster, mut config: BTreeMap<String, String>, replica
     TopicSettings { min_insync: wanted.min(replicas), ..settings(config, replicas, wanted) }
 }
 
-/// More than half.
+/// The default of `min.insync.replicas`: more than half of the replicas.
 pub fn default_min_in_sync(replicas: u32) -> u32 {
     replicas / 2 + 1
 }

@@ -1,4 +1,5 @@
-//! Sends each change of topics, groups, users, ACLs and quotas to the one who decides about it.
+//! Sends each change of topics, groups, users, ACLs and quotas to the controller of a single node, or to the
+//! metadata quorum.
 
 use std::sync::Arc;
 
@@ -151,7 +152,8 @@ impl Decider<'_> {
         }
     }
 
-    /// Whether this node does the work that one node does for all: it is alone, or leads the quorum.
+    /// Whether this node is the controller of its cluster: it is alone, or leads the quorum. Work that only
+    /// one node may do runs there.
     pub fn is_controller(self) -> bool {
         match self {
             Decider::Alone(_) => true,

@@ -12,7 +12,7 @@ use ringlog_replication::packet::Decision;
 pub struct Proposal {
     /// The command.
     pub command: Command,
-    /// Its entry.
+    /// The encoded command.
     pub encoded: Vec<u8>,
     /// Takes the decision.
     pub answer: Answer,
@@ -20,14 +20,14 @@ pub struct Proposal {
 
 /// The decisions about commands that were proposed together, in their order.
 pub struct Decisions {
-    /// [`Decision::Unknown`] until there is one.
+    /// Each is [`Decision::Unknown`] until it is made.
     made: RefCell<Vec<Decision>>,
     open: Cell<usize>,
     all_made: Notify,
 }
 
 impl Decisions {
-    /// For so many commands.
+    /// Open decisions for so many commands.
     pub fn new(commands: usize) -> Rc<Decisions> {
         let made = RefCell::new(vec![Decision::Unknown; commands]);
         Rc::new(Decisions { made, open: Cell::new(commands), all_made: Notify::new() })

@@ -50,7 +50,7 @@ pub struct Founder {
 /// A member of a cluster that has called this node by its number.
 struct Call {
     cluster: u128,
-    /// Where it listens. Nodes of the first release with clusters do not say it.
+    /// The address of the member. Nodes of the first release with clusters do not say it.
     address: Option<NodeAddress>,
 }
 
@@ -144,7 +144,7 @@ impl Founder {
     /// Names the cluster to its first node, until the tasks are dropped. A node calls others only after its
     /// recovery, which may take longer than an emptied first node listens. `members` are those of `--join`.
     pub fn remind_first_node(self: &Rc<Self>, file: &QuorumFile, members: &[NodeAddress]) -> Vec<Task<()>> {
-        // A node without them is in the list of the first node, which waits for it.
+        // A node without `members` is in the list of the first node, which waits for it.
         if members.is_empty() || file.node == FOUNDER {
             return Vec::new();
         }
@@ -172,7 +172,7 @@ impl Founder {
     /// Waits until the nodes have founded the cluster, or one names its own, and stores that.
     ///
     /// # Errors
-    /// If it cannot be stored.
+    /// If the founding cannot be stored.
     #[boxed]
     pub async fn found(
         &self,

@@ -24,7 +24,7 @@ use crate::quorum_error::QuorumError;
 /// What the leader of the quorum remembers about balancing.
 #[derive(Default)]
 struct Balance {
-    /// That of the balance that goes on.
+    /// The usage with which the present balance began.
     usage: Option<Arc<Usage>>,
     /// How many nodes there were when `balance.auto` last looked, and when that was.
     looked: Option<(usize, Instant)>,
@@ -251,7 +251,8 @@ impl Quorum {
     }
 }
 
-/// The internal topics grow to new nodes by themselves, so they may be on both.
+/// Checks that `by` can take the replicas of `node`. The internal topics grow to new nodes by themselves, so
+/// they may be on both.
 fn check_successor(cluster: &Cluster, node: NodeId, by: NodeId) -> Result<(), String> {
     let is_on_both = |(id, known): &(&PartitionId, &Partition)| {
         known.target().filter(|one| [node, by].contains(one)).count() == 2

@@ -18,7 +18,7 @@ pub(crate) fn bytes_of<'a>(
     groups.map(|(name, group)| group.bytes(name)).chain(entries.map(bytes_of_entry)).sum()
 }
 
-/// An archive has eight more bytes for each text.
+/// The space of an entry. An archive has eight more bytes for each text.
 fn bytes_of_entry((key, value): (&String, &String)) -> usize {
     key.len() + value.len() + 16
 }

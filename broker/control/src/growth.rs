@@ -78,7 +78,7 @@ impl Quorum {
         (voters.len() % 2 == 0 || ready.next().is_some()).then(|| voters.with(first))
     }
 
-    /// Looks after the internal topics whenever this node leads, for as long as it runs.
+    /// Adds replicas to the internal topics whenever this node leads, for as long as it runs.
     pub(crate) async fn grow_internal_topics(&self) {
         let (mut internal, mut last_seen): (Vec<TopicId>, TopicId) = (Vec::new(), 0);
         loop {

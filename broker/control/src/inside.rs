@@ -21,10 +21,10 @@ pub trait Inside {
     fn replicas(&self) -> Option<&Rc<Replicas>>;
     /// The metadata quorum, if this node belongs to a cluster. Only on the controller's shard.
     fn quorum(&self) -> Option<&Rc<Quorum>>;
-    /// The controller. It panics on any other shard than the controller's.
+    /// The controller. A call on another shard than the controller's panics.
     fn controller(&self) -> &Controller;
 
-    /// Who decides about topics and users. It panics as [`Inside::controller`] does.
+    /// Who decides about topics and users. A call panics as with [`Inside::controller`].
     fn decider(&self) -> Decider<'_> {
         self.quorum().map_or_else(|| Decider::Alone(self.controller()), |quorum| Decider::Cluster(quorum))
     }

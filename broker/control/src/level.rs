@@ -1,11 +1,11 @@
 //! The level of the cluster rises when all nodes know the next one. [`levels`] says what a level is.
 //!
 //! Invariants:
-//! - The metadata log gets a level only after the data folder of each registered node names it. So an earlier
-//!   release refuses such a folder, and never meets an entry that it cannot read.
-//! - A node that is away and has not named the next level holds it back, and then no folder changes.
+//! - The metadata log gets a level only after the data directory of each registered node names it. So an
+//!   earlier release refuses such a directory, and never meets an entry that it cannot read.
+//! - A node that is away and has not named the next level holds it back, and then no directory changes.
 //! - For an hour after the last node was upgraded, all of them can go back to the earlier release. A cluster
-//!   whose folders have never had an earlier one does not wait.
+//!   whose directories have never had an earlier one does not wait.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -31,10 +31,10 @@ use crate::quorum::Quorum;
 /// Why the level does not rise.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
-    /// All nodes have it.
+    /// The cluster has the newest level.
     #[error("the cluster has the newest level that this release knows")]
     Newest,
-    /// An operator holds it.
+    /// An operator holds the level.
     #[error("it is held; allow it with `ringlog cluster upgrade --hold off`")]
     Held,
     /// A node runs an earlier release.
@@ -42,9 +42,9 @@ pub enum Obstacle {
     Earlier {
         /// The node.
         node: NodeId,
-        /// Its software.
+        /// The version of its software.
         software: String,
-        /// The newest level that it knows.
+        /// The newest level that the node knows.
         newest: Level,
     },
     /// A node is away.
@@ -72,7 +72,7 @@ impl Quorum {
         }
     }
 
-    /// Another node has said something about itself.
+    /// Notes which levels another node knows and has stored.
     pub(crate) fn note_readiness(&self, session: &Rc<Session>, readiness: Readiness) {
         let is_leader = self.machine.borrow().leader().1 == Some(session.peer);
         if is_leader && !self.leads() {
@@ -98,7 +98,7 @@ impl Quorum {
         result
     }
 
-    /// Raises the level of the cluster as its leader, and that of this data folder as its leader wants it.
+    /// Raises the level of the cluster as its leader, and that of this data directory as its leader wants it.
     pub(crate) async fn raise_level_regularly(&self) {
         self.load_hold().await;
         loop {
@@ -116,7 +116,7 @@ impl Quorum {
         }
     }
 
-    /// The data folder names a level before it has data of it.
+    /// The data directory names a level before it has data of it.
     pub(crate) async fn name_level(&self, level: Level) {
         while !self.try_to_name(level).await {
             sleep(DISK_RETRY_AFTER).await;
@@ -141,7 +141,7 @@ impl Quorum {
 
     async fn raise_level(&self) {
         if self.due_level().is_some_and(|next| next != self.next_level.wanted()) {
-            // A folder that names the level cannot go back. So a failure must be noticed before that.
+            // A directory that names the level cannot go back. So a failure must be noticed before that.
             sleep(3 * PEER_BEAT_EVERY).await;
         }
         let Some(next) = self.due_level().filter(|_| self.leads()) else {
@@ -218,7 +218,7 @@ impl Quorum {
     }
 
     /// What a node has said about itself, if its session is still there. A node that has gone may come back
-    /// with an earlier release, unless its folder refuses that.
+    /// with an earlier release, unless its directory refuses that.
     fn said_by(&self, member: Voter, is_there: fn(&Session) -> bool) -> Option<Readiness> {
         if member == self.me() {
             return Some(self.own_readiness());
@@ -243,7 +243,7 @@ impl Quorum {
         self.members().into_iter().map(release).collect()
     }
 
-    /// Whether the data folder of each node names the level, and no other node is about to register.
+    /// Whether the data directory of each node names the level, and no other node is about to register.
     pub(crate) fn may_rise_to(&self, level: Level) -> bool {
         let is_named = self.releases().iter().all(|known| known.stored >= level);
         is_named && self.applied.get() == self.log.log_end()

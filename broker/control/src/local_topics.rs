@@ -115,7 +115,7 @@ pub fn describe(cluster: &Cluster, id: TopicId, topic: &ClusterTopic) -> Topic {
     Topic { id, name: topic.name.clone(), partitions, config: topic.settings.others.clone() }
 }
 
-/// The settings of a topic in the cluster. They show what was chosen for its replicas.
+/// The settings of a topic in the cluster. They include what was chosen for its replicas.
 pub fn settings(mut config: BTreeMap<String, String>, replicas: u32, min_insync: u32) -> TopicSettings {
     config.insert(REPLICAS.to_owned(), replicas.to_string());
     config.insert(MIN_IN_SYNC.to_owned(), min_insync.to_string());

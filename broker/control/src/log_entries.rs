@@ -14,7 +14,7 @@ use ringlog_storage::{Partition, ReadError};
 
 /// One entry of the log.
 pub struct Entry {
-    /// Its offset.
+    /// The offset of the entry.
     pub offset: Offset,
     /// The length of the command, in bytes.
     pub bytes: usize,

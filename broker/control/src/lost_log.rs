@@ -1,4 +1,4 @@
-//! The metadata log of this node is damaged, and another node has it.
+//! The metadata log of this node is corrupt, and another node has it.
 //!
 //! Invariant: a node whose log was emptied does not vote until it has it again. The rules are in
 //! `replication/src/quorum/election.rs`.
@@ -12,8 +12,8 @@ use ringlog_replication::quorum::message::Event;
 use crate::quorum::Quorum;
 
 impl Quorum {
-    /// Gives up a damaged log. The node follows the next leader, and copies the log from it. If no other
-    /// node votes, that is not possible, and the node ends its work.
+    /// Gives up a corrupt log. The node follows the next leader, and copies the log from it. If no other node
+    /// votes, that is not possible, and the node ends its work.
     pub(crate) fn lose_log(&self) {
         if self.machine.borrow().lost_in().is_some() || self.standing.is_retired() {
             return;

@@ -1,5 +1,5 @@
 //! The nodes of the cluster: this one gives up its partitions before it ends, and the leader of the quorum
-//! looks after the others.
+//! fences the others, and balances their leaders.
 
 use std::collections::BTreeMap;
 

@@ -36,7 +36,7 @@ impl Standing {
         self.is_retired.get()
     }
 
-    /// Returns false if the node was retired already.
+    /// Retires the node. Returns false if it was retired already.
     pub fn retire(&self) -> bool {
         !self.is_retired.replace(true)
     }
@@ -55,7 +55,7 @@ impl Standing {
         self.refusal.get()
     }
 
-    /// The first reason stays.
+    /// Notes why the cluster does not accept this node. The first reason stays.
     pub fn note_refusal(&self, reason: String) {
         let _ = self.refusal.set(reason);
     }
@@ -65,7 +65,7 @@ impl Standing {
         self.lost_track.get()
     }
 
-    /// Notes that reason, and retires the node.
+    /// Notes why this node cannot apply the metadata log, and retires the node.
     pub fn lose_track(&self, reason: String) {
         let _ = self.lost_track.set(reason);
         self.retire();
@@ -130,7 +130,8 @@ impl Members {
         self.hear_leader.borrow_mut().insert(node, now());
     }
 
-    /// When a node has last said so, if it ever has. The time before this leader's epoch does not count.
+    /// When a node last reported that it hears a leader, if it ever has. The time before this leader's epoch
+    /// does not count.
     pub fn has_heard_leader_at(&self, node: Voter) -> Option<Instant> {
         self.hear_leader.borrow().get(&node).map(|at| (*at).max(self.leads_since.get().1))
     }
@@ -140,7 +141,7 @@ impl Members {
         self.hear_leader.borrow_mut().retain(|voter, _| !is_meant(&voter.node));
     }
 
-    /// Returns false if a fence of the node is under way.
+    /// Notes that a fence of the node begins. Returns false if one is under way.
     pub fn begin_fence(&self, node: NodeId) -> bool {
         self.fencing.borrow_mut().insert(node)
     }
@@ -153,7 +154,7 @@ impl Members {
         self.fencing.borrow_mut().clear();
     }
 
-    /// Returns false if a change is under way.
+    /// Notes that a change of the voters begins. Returns false if one is under way.
     pub fn begin_change_of_voters(&self) -> bool {
         !self.is_changing_voters.replace(true)
     }

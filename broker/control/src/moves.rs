@@ -23,7 +23,7 @@ use crate::quorum_error::QuorumError;
 pub(crate) type IsWanted<'a> = &'a dyn Fn() -> bool;
 
 impl Quorum {
-    /// `by` is to get all replicas of the node.
+    /// Begins to move all replicas away from a node. If `by` is set, that node gets them.
     pub(crate) async fn empty(&self, node: NodeId, by: Option<NodeId>) -> Result<u32, OperationError> {
         let usage = self.usage().await;
         self.plan(move |cluster| plan_emptying(cluster, node, &usage).map(drop)).await?;
@@ -119,8 +119,7 @@ impl Quorum {
         Ok(self.count_moving().await.max(begun))
     }
 
-    /// Those of these moves that may begin now. A short wave ends soon, and its old replicas free their
-    /// space.
+    /// The moves that may begin now. A short wave ends soon, and its old replicas free their space.
     async fn next_wave(&self, mut moves: Vec<Move>, leaving: Option<NodeId>, usage: &Usage) -> Vec<Move> {
         let (mut moving, mut arriving) = (0, BTreeMap::<NodeId, u64>::new());
         self.walk(|_, id, known| {
@@ -163,7 +162,7 @@ impl Quorum {
         for decision in if commands.is_empty() { Vec::new() } else { self.change_all(&commands).await } {
             match QuorumError::check(decision) {
                 Ok(()) => begun += 1,
-                // It was deleted since.
+                // The topic was deleted since.
                 Err(QuorumError::Refused(Refusal::UnknownPartition)) => {}
                 Err(error) => return Err(error),
             }

@@ -17,13 +17,13 @@ use ringlog_replication::readiness::{Hold, Readiness};
 pub struct NextLevel {
     /// What the other nodes have said last, and by which session.
     others: RefCell<BTreeMap<Voter, (Weak<Session>, Readiness)>>,
-    /// The level that each data folder has to name next. 0: none.
+    /// The level that each data directory has to name next. 0: none.
     wanted: Cell<Level>,
     /// The newest decision of an operator.
     hold: Cell<Hold>,
-    /// Notified when there is a newer one.
+    /// Notified when there is a newer decision.
     has_hold: Notify,
-    /// The one in the data folder.
+    /// The decision in the data directory.
     stored_hold: Cell<Hold>,
     /// Since when nothing holds the next level back, as far as this leader knows.
     free_since: Cell<Option<Instant>>,
@@ -32,7 +32,7 @@ pub struct NextLevel {
 }
 
 impl NextLevel {
-    /// Another node has said something about itself.
+    /// Notes which levels another node knows and has stored.
     pub fn note_readiness(&self, session: &Rc<Session>, readiness: Readiness) {
         self.note_hold(readiness.hold);
         self.others.borrow_mut().insert(session.peer, (Rc::downgrade(session), readiness));

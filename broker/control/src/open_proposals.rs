@@ -14,12 +14,12 @@ use crate::decisions::Proposal;
 /// Each proposal is in one of three places. No field is borrowed during an answer, which may propose again.
 #[derive(Default)]
 pub struct OpenProposals {
-    /// Those that this leader has to append.
+    /// The proposals that this leader has to append.
     waiting: RefCell<VecDeque<Proposal>>,
     arrived: Notify,
-    /// Those that this leader has appended, by the offset of their entries.
+    /// The proposals that this leader has appended, by the offset of their entries.
     appended: RefCell<BTreeMap<Offset, Answer>>,
-    /// Those that another node decides, by number.
+    /// The proposals that another node decides, by number.
     asked: RefCell<BTreeMap<u64, Answer>>,
     last_number: Cell<u64>,
 }

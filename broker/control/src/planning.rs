@@ -33,7 +33,7 @@ impl Quorum {
         PLANNER.run(move || work(&copy)).await.expect("a thread can be started, and a plan does not panic")
     }
 
-    /// Plans moves. Those of partitions that have got other nodes meanwhile are left out.
+    /// Plans moves. A move is left out if its partition has got other nodes meanwhile.
     pub(crate) async fn plan_moves<E: Send + 'static>(
         &self,
         work: impl FnOnce(&Cluster) -> Result<Vec<Move>, E> + Send + 'static,
@@ -81,7 +81,8 @@ impl Quorum {
     }
 }
 
-/// A replica that is not in sync reports less, so the largest report counts. Reads add up.
+/// Combines the reports of the nodes. A replica that is not in sync reports less, so the largest report
+/// counts. Reads add up.
 fn combine(reports: impl Iterator<Item = (NodeId, NodeUsage)>) -> Usage {
     let mut usage = Usage::default();
     for (node, NodeUsage { disk, replicas }) in reports {

@@ -167,7 +167,8 @@ impl Quorum {
             Ok(command @ Command::Register { .. }) => {
                 let session = Rc::clone(session);
                 self.run(async move |quorum| {
-                    // It asks again. If it is too old, it is refused when the cluster has that level.
+                    // The node asks again. If its release is too old, it is refused when the cluster has that
+                    // level.
                     if !quorum.applies_earlier_entries().await || quorum.is_too_old(&session) {
                         return answer(Decision::NotLeader);
                     }
@@ -323,7 +324,7 @@ impl Quorum {
             }
             // A node may have registered since the command was proposed.
             Command::SetLevel(level) if !self.may_rise_to(*level) => Err(Refusal::StaleGeneration),
-            // They are valid from the moment when they are appended.
+            // New voters are valid from the moment when they are appended.
             Command::Voters(voters) => self.check_voters(voters).map_err(Refusal::Voters),
             _ => Ok(()),
         }

@@ -50,7 +50,7 @@ use crate::topics_of_single_node;
 
 /// What the quorum needs of this node.
 pub struct Parts {
-    /// The data folder.
+    /// The data directory.
     pub data_dir: PathBuf,
     /// The contents of the file `quorum`.
     pub file: QuorumFile,
@@ -58,7 +58,7 @@ pub struct Parts {
     pub starts: StartsFile,
     /// How this node registers.
     pub info: NodeInfo,
-    /// The replicas in which recovery found damage.
+    /// The replicas in which recovery found corruption.
     pub damaged: BTreeSet<PartitionId>,
     /// The replicas of shard 0.
     pub replicas: Rc<Replicas>,
@@ -81,7 +81,7 @@ pub struct Quorum {
     events: RefCell<VecDeque<Event>>,
     is_stepping: Cell<bool>,
     pub(crate) role: Cell<Role>,
-    /// See the last invariant.
+    /// The log was replaced by the leader's, and its first snapshot has not arrived yet.
     lacks_snapshot: Cell<bool>,
     pub(crate) started_at: Instant,
 
@@ -223,7 +223,7 @@ impl Quorum {
         matches!(self.role.get(), Role::Lead { .. })
     }
 
-    /// This node, with its data folder.
+    /// This node, with its data directory.
     pub(crate) fn me(&self) -> Voter {
         self.parts.file.me()
     }

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - Only an accepted start acts: before that, a node fences nothing and leads nothing.
-//! - What a node proposes about itself concerns its own data folder. Another process with the same number
+//! - What a node proposes about itself concerns its own data directory. Another process with the same number
 //!   cannot fence it.
 //!
 //! Tested by `a_start_with_the_number_of_a_running_node_is_refused_and_changes_nothing`.
@@ -48,7 +48,7 @@ impl Quorum {
         self.standing.is_registered()
     }
 
-    /// Returns false if the cluster does not accept this start.
+    /// Registers this start. Returns false if the cluster does not accept it.
     pub(crate) async fn register(&self) -> bool {
         let node = self.me().node;
         self.leader_known().await;
@@ -133,7 +133,7 @@ impl Quorum {
         self.has_applied.notify_all();
     }
 
-    /// Another node has recognised this data folder as an old copy.
+    /// Another node has recognised this data directory as an old copy.
     pub(crate) fn found_old(&self, reason: &str) {
         if self.standing.is_registered() {
             self.replaced(reason);
@@ -189,7 +189,7 @@ impl Quorum {
         missing.join("; ")
     }
 
-    /// Notes in the data folder that this start asks the cluster to accept it, or what was decided.
+    /// Notes in the data directory that this start asks the cluster to accept it, or what was decided.
     async fn remember(&self, decided: Option<bool>) {
         let (data_dir, present) = (&self.parts.data_dir, Start::of(&self.parts.info));
         loop {
@@ -208,8 +208,8 @@ impl Quorum {
         }
     }
 
-    /// Whether the cluster means this process by the number of this node, as far as this node has applied the
-    /// metadata.
+    /// Whether this process is the one that is registered with this node's number, as far as this node has
+    /// applied the metadata.
     pub(crate) fn is_current(&self) -> bool {
         self.cluster().nodes.get(&self.me().node).is_some_and(|known| self.is_this_start(&known.info))
     }

@@ -6,7 +6,7 @@ use ringlog_replication::quorum::voter::NodeId;
 
 use crate::quorum::Quorum;
 
-/// A number of nodes, and for people the part of the cluster that has no more to spare.
+/// How many nodes may fail, and a message that names the part of the cluster that limits this.
 pub type Survival = (u32, String);
 
 impl Quorum {
@@ -70,7 +70,7 @@ fn of_voters(cluster: &Cluster) -> Survival {
     (running.saturating_sub(cluster.voters.majority()) as u32, limit)
 }
 
-/// `storing` counts the in-sync replicas that have space.
+/// Describes the partition that limits the survival. `storing` counts the in-sync replicas that have space.
 fn about(cluster: &Cluster, id: PartitionId, partition: &Partition, storing: usize) -> String {
     let (name, needed) = (&cluster.topics[&id.topic].name, cluster.settings(id).min_insync);
     let all = partition.replicas.len();

@@ -95,7 +95,7 @@ impl Quorum {
         may_lose_one && !self.has_majority_without_me()
     }
 
-    /// Lets other nodes lead all that this one leads. It follows them at once.
+    /// Lets other nodes lead all that this one leads. This node follows them at once.
     pub fn hand_over(&self) {
         self.standing.set_hands_over(true);
         if self.has_majority_without_me() {

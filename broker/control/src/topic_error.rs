@@ -26,7 +26,7 @@ pub enum TopicError {
     OnlyGrows {
         /// The topic.
         topic: String,
-        /// How many it has.
+        /// How many partitions the topic has.
         present: u32,
     },
     /// A setting is unknown, or its value is invalid.

@@ -1,8 +1,8 @@
 //! The first entry of the metadata log, if the node had topics before its cluster: a snapshot. The node was
 //! alone, or the rest of its last cluster is lost.
 //!
-//! Invariant: it is on stable storage before the node votes. So a node that has voted has no topics that the
-//! log lacks.
+//! Invariant: the snapshot is on stable storage before the node votes. So a node that has voted has no topics
+//! that the log lacks.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -102,7 +102,7 @@ pub fn snapshot(file: &QuorumFile, metadata: &Metadata) -> Bytes {
         ..Cluster::default()
     };
     if !metadata.cluster.access.is_empty() && !mutant("lone-users-forgotten") {
-        // No earlier version can read this folder anyway.
+        // No earlier version can read this directory anyway.
         (cluster.level, cluster.access) = (levels::SECTIONS, metadata.cluster.access.clone());
     }
     for topic in metadata.visible_topics() {

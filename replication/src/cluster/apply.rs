@@ -47,7 +47,7 @@ impl Cluster {
                 let all = self.partitions.iter().map(|(id, known)| (*id, known));
                 all.filter(|(_, known)| known.leader == Some(*node)).collect()
             }
-            // They leave no changed partition.
+            // These commands leave no changed partition.
             Command::DeleteTopic { .. }
             | Command::Leave { .. }
             | Command::Voters(_)

@@ -33,7 +33,7 @@ pub enum DecodeError {
         /// The level of the entry.
         level: Level,
     },
-    /// The entry is damaged: no version writes such bytes.
+    /// The entry is corrupt: no version writes such bytes.
     Malformed,
 }
 

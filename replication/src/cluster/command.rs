@@ -23,11 +23,11 @@ pub enum Command {
     Register {
         /// The node.
         node: NodeId,
-        /// Its addresses, its data folder and so on.
+        /// The node's addresses, its data directory and so on.
         info: NodeInfo,
         /// Whether its last stop was clean, with everything in memory written to the disk.
         stopped_in_order: bool,
-        /// The replicas in which its recovery found damage.
+        /// The replicas in which its recovery found corruption.
         damaged: BTreeSet<PartitionId>,
     },
     /// The controller no longer hears from a node, or the node is about to stop.
@@ -67,30 +67,30 @@ pub enum Command {
     },
     /// Creates a topic.
     CreateTopic {
-        /// Its name. The proposer has checked it.
+        /// The name of the topic. The proposer has checked it.
         name: String,
-        /// Its settings.
+        /// The settings of the topic.
         settings: TopicSettings,
         /// The replicas of each partition.
         replicas: Vec<Vec<NodeId>>,
     },
     /// Deletes a topic with all its records.
     DeleteTopic {
-        /// Its id.
+        /// The id of the topic.
         topic: TopicId,
     },
     /// Replaces the settings of a topic.
     AlterTopic {
-        /// Its id.
+        /// The id of the topic.
         topic: TopicId,
         /// The settings that the proposer saw. Two changes at the same time could otherwise undo each other.
         seen: TopicSettings,
-        /// All its settings, also the unchanged ones.
+        /// All settings of the topic, also the unchanged ones.
         settings: TopicSettings,
     },
     /// Adds partitions to a topic.
     GrowTopic {
-        /// Its id.
+        /// The id of the topic.
         topic: TopicId,
         /// How many partitions the proposer saw. Two requests at the same time could otherwise add both.
         present: u32,
@@ -130,7 +130,7 @@ pub enum Command {
         /// The new replicas.
         replicas: Vec<NodeId>,
     },
-    /// A node has found damage in one of its replicas.
+    /// A node has found corruption in one of its replicas.
     ReplicaDamaged {
         /// The partition.
         partition: PartitionId,
@@ -154,13 +154,13 @@ pub enum Command {
         /// The node that leads.
         node: NodeId,
     },
-    /// Raises the level of the cluster. Each node knows the new level, and its data folder says so.
+    /// Raises the level of the cluster. Each node knows the new level, and its data directory says so.
     SetLevel(Level),
-    /// Changes users, access rules and quotas.
+    /// Changes users, ACLs and quotas.
     ChangeAccess(AccessChanges),
     /// Replaces the settings and the queues of a group. The topics of its queues get state logs.
     ChangeGroup {
-        /// Its name.
+        /// The name of the group.
         name: Arc<str>,
         /// The group that the proposer saw. Two changes at the same time could otherwise undo each other.
         seen: Arc<Group>,
@@ -169,9 +169,9 @@ pub enum Command {
     },
     /// Gives each partition of a topic further logs, unless it has them.
     AddLogs {
-        /// Its id.
+        /// The id of the topic.
         topic: TopicId,
-        /// All logs that it needs.
+        /// All logs that the topic needs.
         logs: Logs,
     },
     /// Changes settings and goals of the cluster.
@@ -196,7 +196,7 @@ impl AccessChanges {
     }
 }
 
-/// Commands are logged, and the values have credentials.
+/// Leaves out the values: commands are logged, and the values have credentials.
 impl std::fmt::Debug for AccessChanges {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_list().entries(self.0.iter().map(|(key, _)| key)).finish()
@@ -233,7 +233,7 @@ pub enum Change {
     },
     /// The voters have changed.
     Voters,
-    /// The nodes may write more.
+    /// The feature level has risen.
     Level,
 }
 
@@ -246,12 +246,12 @@ pub enum Refusal {
     UnknownPartition,
     /// A topic with this name exists: choose another name.
     TopicExists,
-    /// This data folder has already registered with a later start, so it is an old copy. Give it a new data
-    /// id. The node then gets its replicas from the other nodes.
+    /// This data directory has already registered with a later start, so it is an old copy. Give it a new
+    /// data id. The node then gets its replicas from the other nodes.
     OldGeneration,
     /// Another running node has this number: choose another number, or stop that node.
     NodeIdTaken,
-    /// Another node has this data folder, or a copy of it: give one of them a new data id.
+    /// Another node has this data directory, or a copy of it: give one of them a new data id.
     DataIdTaken,
     /// The node has started again since: read the new state.
     StaleGeneration,

@@ -16,17 +16,17 @@ use rkyv::{Archive, Deserialize, Serialize};
 /// The logs that each partition of a topic has. All have the partition's leader and its in-sync set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub enum Logs {
-    /// Only that of its records.
+    /// Only the log of records.
     #[default]
     Records,
-    /// Also one with the state of its queues.
+    /// The log of records, and one with the state of the queues.
     WithState,
-    /// Those two, and one with the records that are not due yet.
+    /// The log of records, the state log, and one with the records that are not due yet.
     WithSchedule,
 }
 
 impl Logs {
-    /// How many they are.
+    /// The number of logs.
     pub fn count(self) -> u32 {
         self as u32 + 1
     }
@@ -71,7 +71,7 @@ pub struct QueueEntry {
     pub id: u64,
     /// The number of partitions at its creation. Later partitions begin at their first record.
     pub partitions: u32,
-    /// Where it begins in these partitions.
+    /// Where the queue begins in these partitions.
     pub from: QueueStart,
 }
 
@@ -81,16 +81,16 @@ pub struct QueueEntry {
 )]
 #[serde(rename_all = "lowercase")]
 pub enum QueueStart {
-    /// The oldest one.
+    /// The oldest record.
     Begin,
-    /// The next one that is produced.
+    /// The next record that is produced.
     End,
-    /// The first one with this timestamp or a later one, in Unix milliseconds.
+    /// The first record with this timestamp or a later one, in Unix milliseconds.
     Time(i64),
 }
 
 impl Group {
-    /// At least the space that it takes with this name in a snapshot, in bytes.
+    /// At least the space that the group takes with this name in a snapshot, in bytes.
     pub fn bytes(&self, name: &str) -> usize {
         let of_settings: usize = self.config.iter().map(|(key, value)| 16 + key.len() + value.len()).sum();
         32 + name.len() + of_settings + 48 * self.queues.len()

@@ -18,7 +18,7 @@ pub(super) fn take_out(partition: &mut Partition, node: NodeId, minimum: &Minimu
 }
 
 /// Removes a replica that has lost records. It gets them again from another replica. If the partition has no
-/// other replica, this one stays eligible, and its node serves the undamaged records. An empty disk has none.
+/// other replica, this one stays eligible, and its node serves the intact records. An empty disk has none.
 pub(super) fn take_out_lost(partition: &mut Partition, node: NodeId, is_empty: bool) {
     let is_only_copy = partition.replicas == [node] && !is_empty;
     if is_only_copy {
@@ -99,8 +99,8 @@ impl Cluster {
         partition.partition_epoch += 1;
         let gone: Vec<NodeId> = partition.isr.difference(&isr).copied().collect();
         partition.elr = partition.elr.difference(&isr).copied().collect();
-        // They had all committed records. If the set is too small now, nothing more is committed, and they
-        // stay eligible.
+        // The removed members had all committed records. If the set is too small now, nothing more is
+        // committed, and they stay eligible.
         partition.elr.extend(gone);
         partition.isr = isr;
         let mut changes = Vec::new();
@@ -159,7 +159,7 @@ impl Cluster {
         let mut partition = found.ok_or(Refusal::UnknownPartition)?.clone();
         take_out_lost(&mut partition, node, false);
         // The epoch grows even if the replica was not in sync: the leader may have proposed it as a member
-        // before the damage was found.
+        // before the corruption was found.
         if !mutant("damaged-replica-joins") {
             partition.partition_epoch += 1;
         }

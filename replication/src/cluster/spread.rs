@@ -36,9 +36,9 @@ const SEPARATOR: char = '\n';
 /// Where a node is. An empty name is unknown, and is shared with no other node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place<'a> {
-    /// Its rack, zone or site.
+    /// The node's rack, zone or site.
     pub rack: &'a str,
-    /// Its machine. These names are unique in the cluster.
+    /// The node's machine. These names are unique in the cluster.
     pub machine: &'a str,
 }
 
@@ -51,7 +51,7 @@ impl Place<'_> {
 }
 
 impl NodeInfo {
-    /// Its rack and its machine.
+    /// The rack and the machine of this node.
     pub fn place(&self) -> Place<'_> {
         let (rack, machine) = self.rack.split_once(SEPARATOR).unwrap_or((&self.rack, ""));
         Place { rack, machine }

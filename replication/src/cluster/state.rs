@@ -20,7 +20,7 @@ use crate::quorum::voter::{DataId, Epoch, NodeId, Voters};
 
 /// The id of a topic. It is never used again.
 pub type TopicId = u64;
-/// The number of a start of a node's data folder. It grows at every start.
+/// The number of a start of a node's data directory. It grows at every start.
 pub type Generation = u64;
 
 /// Identifies a partition.
@@ -33,8 +33,8 @@ pub struct PartitionId {
 }
 
 impl PartitionId {
-    /// The shard that owns it on a node with so many shards. Neighbouring partitions are on different shards,
-    /// and so are the first partitions of different topics.
+    /// The shard that owns the partition on a node with so many shards. Neighbouring partitions are on
+    /// different shards, and so are the first partitions of different topics.
     pub fn shard(self, shards: u32) -> u32 {
         ((self.topic + u64::from(self.index)) % u64::from(shards)) as u32
     }
@@ -50,20 +50,20 @@ pub const NODES: &str = "nodes";
 /// What a node reports about itself when it registers.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// The id of its data folder.
+    /// The id of its data directory.
     pub data: DataId,
     /// The number of its start.
     pub generation: Generation,
-    /// A random number of its start. If the folder is an old copy, a later start of the original can have had
-    /// the same `generation`.
+    /// A random number of its start. If the directory is an old copy, a later start of the original can have
+    /// had the same `generation`.
     pub start_id: u64,
-    /// Its address for each kind of client, such as [`NATIVE`]. One is missing if the node does not listen
-    /// for those, or listens on all addresses of its machine.
+    /// The node's address for each kind of client, such as [`NATIVE`]. One is missing if the node does not
+    /// listen for those, or listens on all addresses of its machine.
     #[rkyv(with = AsVec)]
     pub listeners: BTreeMap<String, String>,
-    /// How many shards it has.
+    /// How many shards the node has.
     pub shards: u32,
-    /// Its rack and its machine: see [`NodeInfo::place`].
+    /// The node's rack and machine: see [`NodeInfo::place`].
     pub rack: String,
 }
 
@@ -97,9 +97,9 @@ impl Node {
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Topic {
-    /// Unique while the topic exists.
+    /// The name, which is unique while the topic exists.
     pub name: String,
-    /// Its settings.
+    /// The settings of the topic.
     pub settings: TopicSettings,
 }
 
@@ -163,7 +163,7 @@ impl Partition {
 /// The state that all nodes of a cluster share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
-    /// What its nodes may write.
+    /// The feature level, which says what the nodes may write.
     pub level: Level,
     /// All registered nodes.
     pub nodes: BTreeMap<NodeId, Node>,
@@ -177,7 +177,7 @@ pub struct Cluster {
     pub last_topic_id: TopicId,
     /// The first producer id that is not in use.
     pub next_producer_id: u64,
-    /// Users, access rules and quotas. The cluster does not look into these texts.
+    /// Users, ACLs and quotas. The cluster does not look into these texts.
     pub access: BTreeMap<String, String>,
     /// The settings and queues of groups.
     pub groups: Groups,

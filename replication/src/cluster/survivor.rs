@@ -2,7 +2,7 @@
 //! left begins a new cluster.
 //!
 //! Invariants:
-//! - It leads each partition. What it has of the log is the log from now on.
+//! - That node leads each partition. Its replica is the log from now on.
 //! - No leader epoch of the old cluster is used again, not even one that this node has never learned.
 //!   Otherwise two records could have the same offset and the same epoch.
 //! - The other nodes keep their places, without their disks. So a node that starts with its number and an
@@ -21,7 +21,7 @@ const SKIPPED_EPOCHS: Epoch = 1_000_000;
 pub struct Remnant {
     /// The leader epoch of its last batch.
     pub last_epoch: Epoch,
-    /// A part of it cannot be read.
+    /// A part of the log cannot be read.
     pub is_damaged: bool,
 }
 
@@ -34,7 +34,7 @@ pub fn is_complete(partition: &Partition, node: NodeId) -> bool {
 /// has all partitions on its disk. The others begin empty.
 pub fn survivor(known: &Cluster, me: Voter, logs: &BTreeMap<PartitionId, Remnant>) -> Cluster {
     let mut cluster = Cluster { voters: [me].into_iter().collect(), ..known.clone() };
-    // It registers at its next start.
+    // This node registers at its next start.
     cluster.nodes.remove(&me.node);
     cluster.nodes.values_mut().for_each(|node| node.is_fenced = true);
     for (id, partition) in &mut cluster.partitions {
@@ -55,7 +55,7 @@ pub fn survivor(known: &Cluster, me: Voter, logs: &BTreeMap<PartitionId, Remnant
 
 fn replicas(partition: &Partition, me: NodeId, log: Option<&Remnant>) -> Vec<NodeId> {
     if log.is_some_and(|log| log.is_damaged) {
-        // The only copy of a partition is served although it is damaged.
+        // The only copy of a partition is served although it is corrupt.
         return vec![me];
     }
     let mut replicas: Vec<NodeId> = partition.target().collect();

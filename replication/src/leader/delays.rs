@@ -41,9 +41,9 @@ impl UsualDelay {
 /// How a follower compares with the others.
 #[derive(Debug, Default)]
 pub(super) struct Stalls {
-    /// For how long it has lacked records that enough members have.
+    /// For how long the follower has lacked records that enough members have.
     pub lag: Lag,
-    /// The longest of that since the last check.
+    /// The longest such lag since the last check.
     pub worst_ms: u64,
     pub probation: Probation,
 }
@@ -53,9 +53,9 @@ pub(super) struct Stalls {
 pub(super) struct Probation {
     /// `None`: the follower has not stalled since it last joined.
     began_ms: Option<u64>,
-    /// When it was last late.
+    /// When the follower was last late.
     late_at_ms: u64,
-    /// For how long it must not be late.
+    /// For how long the follower must not be late.
     calm_ms: u64,
 }
 

@@ -110,7 +110,7 @@ impl Follower {
         if self.attachment.incarnation == awaited { self.ends } else { Ends::UNKNOWN }
     }
 
-    /// Whether time alone can make it a member again. One that lacks records must report first.
+    /// Whether time alone can make the follower a member again. One that lacks records must report first.
     fn may_end_probation(&self) -> bool {
         self.stalls.probation.has_begun() && self.is_attached && self.lag.is_none()
     }

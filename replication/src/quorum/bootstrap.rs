@@ -1,13 +1,13 @@
 //! How several new nodes become one cluster.
 //!
 //! Each node is started with the same list of nodes. The node with the lowest number founds the cluster, when
-//! it has heard from every node of the list that its data folder is empty and its list is the same. The other
-//! nodes accept that founding. Nodes that joined an earlier cluster are not in the list, so the caller first
-//! listens for them, and only sends [`Bootstrap::handshakes`] meanwhile.
+//! it has heard from every node of the list that its data directory is empty and its list is the same. The
+//! other nodes accept that founding. Nodes that joined an earlier cluster are not in the list, so the caller
+//! first listens for them, and only sends [`Bootstrap::handshakes`] meanwhile.
 //!
 //! # Invariants
-//! - A data folder accepts one founding and keeps it. A node that has accepted one offers it to others, and
-//!   never founds another.
+//! - A data directory accepts one founding and keeps it. A node that has accepted one offers it to others,
+//!   and never founds another.
 //! - Of two foundings, at most one can elect a leader. A second founding is possible only if the founder has
 //!   lost its disk, and with it its vote in the first. Each other voter belongs to only one of the two, so at
 //!   most one has a majority.
@@ -53,26 +53,26 @@ pub enum BootstrapError {
 /// What the caller must do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootstrapAction {
-    /// Write the founding into the data folder, and call [`Bootstrap::persisted`] when it is on stable
+    /// Write the founding into the data directory, and call [`Bootstrap::persisted`] when it is on stable
     /// storage.
     Persist(Founding),
     /// Send the handshake to this node of the list.
     Send(NodeId, Handshake),
 }
 
-/// The state machine of a node that was started with an empty data folder and a list of nodes.
+/// The state machine of a node that was started with an empty data directory and a list of nodes.
 #[derive(Clone, Debug)]
 pub struct Bootstrap {
     me: Voter,
     list: BTreeSet<NodeId>,
-    /// The nodes that have reported an empty data folder.
+    /// The nodes that have reported an empty data directory.
     heard: BTreeMap<NodeId, Voter>,
     founding: Option<Founding>,
     is_stored: bool,
 }
 
 impl Bootstrap {
-    /// Starts with the founding in the data folder, if there is one.
+    /// Starts with the founding in the data directory, if there is one.
     ///
     /// # Panics
     /// If the node is not in its own list.

@@ -68,7 +68,7 @@ pub struct Quorum {
     voted_for: Option<Voter>,
     membership: Membership,
     state: State,
-    /// When it starts an election, if it hears no leader before.
+    /// When this node starts an election, if it hears no leader before.
     stands_at: Duration,
     log: LogEnd,
     high_watermark: Offset,
@@ -177,7 +177,7 @@ impl Quorum {
         self.lacks_log
     }
 
-    /// If the damaged log was not emptied yet: the epoch that must be on stable storage before that.
+    /// If the corrupt log was not emptied yet: the epoch that must be on stable storage before that.
     pub fn lost_in(&self) -> Option<Epoch> {
         self.lost_in
     }
@@ -235,7 +235,8 @@ impl Quorum {
         }
         let is_alone = self.membership.current().len() == 1 && self.membership.current().contains(me);
         let stands_already = matches!(self.state, State::Candidate { .. });
-        // Its requests would wait for the disk, and each new epoch would begin another write.
+        // During a write of the ballot, requests would wait for the disk, and each new epoch would begin
+        // another write.
         let is_due = now >= self.stands_at && self.persisting.is_none();
         if is_due || (is_alone && !stands_already) {
             self.ask_first(now, draw);
@@ -250,7 +251,7 @@ impl Quorum {
             return;
         }
         if self.has_no_vote() {
-            // It may have been removed from the voters since. The answers name the leader.
+            // This node may have been removed from the voters since. The answers name the leader.
             self.state = State::Unattached;
             return self.send_to_voters(Message::AskPreVote { epoch: self.epoch, log: self.log });
         }
@@ -409,7 +410,8 @@ impl Quorum {
         self.lacks_log && !mutant("votes-without-log")
     }
 
-    /// Its stored entries count for leaders up to the present epoch, so it follows only later ones.
+    /// Handles the loss of the log. Leaders up to the present epoch count on its entries, so this node
+    /// follows only later ones.
     fn log_lost(&mut self, now: Duration, draw: u64) {
         self.resign(now, draw);
         self.adopt(now, draw, self.epoch + 1);

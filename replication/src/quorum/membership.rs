@@ -31,7 +31,7 @@ pub enum VoterChangeError {
     NotLeader,
     /// The last change, or the first entry of this leader, is not committed yet: try again.
     Busy,
-    /// The node is already a voter, with this data folder or an earlier one: remove that voter first.
+    /// The node is already a voter, with this data directory or an earlier one: remove that voter first.
     NodeVotes,
     /// There are already [`MAX_VOTERS`] voters: remove one first.
     TooMany,

@@ -14,7 +14,7 @@ pub enum Message {
     AskPreVote {
         /// The sender's epoch.
         epoch: Epoch,
-        /// The end of its log.
+        /// The end of the sender's log.
         log: LogEnd,
     },
     /// The answer to [`Message::AskPreVote`].
@@ -42,7 +42,7 @@ pub enum Message {
     /// [`BEAT_INTERVAL`](crate::quorum::election::BEAT_INTERVAL), but only to voters. Observers hear of the
     /// leader in another way, which counts as the same.
     Leading {
-        /// The epoch in which it leads.
+        /// The epoch in which the sender leads.
         epoch: Epoch,
     },
     /// The sender hears a leader, so there is no need for an election. This is also how a node that was
@@ -55,7 +55,7 @@ pub enum Message {
     },
     /// The sender has stopped leading. The others need not wait for a time-out.
     Resigned {
-        /// The epoch in which it led.
+        /// The epoch in which the sender led.
         epoch: Epoch,
     },
     /// The receiver's epoch is over.
@@ -74,7 +74,7 @@ pub enum Event {
     Received {
         /// The sender.
         from: Voter,
-        /// Its message.
+        /// The message.
         message: Message,
     },
     /// The ballot of [`Action::Persist`] is on stable storage.
@@ -107,7 +107,7 @@ pub enum Event {
     Progress {
         /// The replica: a voter, or an observer.
         from: Voter,
-        /// The epoch in which it is attached. Its log is a prefix of the leader's.
+        /// The epoch in which the replica is attached. Its log is a prefix of the leader's.
         epoch: Epoch,
         /// The offset after its last durable entry.
         durable_end: Offset,
@@ -116,8 +116,8 @@ pub enum Event {
     HighWatermark(Offset),
     /// This node is about to stop, or its storage has failed, so another node should lead.
     Resign,
-    /// The node's log is damaged. When the ballot that says so is on stable storage, the log may be emptied,
-    /// and the leader sends it again. Do not report the changes of a damaged log.
+    /// The node's log is corrupt. When the ballot that says so is on stable storage, the log may be emptied,
+    /// and the leader sends it again. Do not report the changes of a corrupt log.
     LogLost,
 }
 

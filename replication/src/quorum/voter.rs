@@ -1,8 +1,8 @@
 //! Voters, and what they must remember.
 //!
-//! A voter is a node *and* its data folder. If the disk of a node was lost, or replaced by an older copy, the
-//! node has forgotten some of its votes. So its new data folder has a new data id, and is another voter. It
-//! has no vote until it is added.
+//! A voter is a node *and* its data directory. If the disk of a node was lost, or replaced by an older copy,
+//! the node has forgotten some of its votes. So its new data directory has a new data id, and is another
+//! voter. It has no vote until it is added.
 
 use std::collections::BTreeSet;
 
@@ -12,19 +12,19 @@ use crate::collections::set_of;
 
 /// The number of a node in its cluster, from 1.
 pub type NodeId = u32;
-/// The random id of a data folder.
+/// The random id of a data directory.
 pub type DataId = u128;
 /// A leader epoch of the metadata log.
 pub type Epoch = i32;
 /// The offset of an entry in the metadata log.
 pub type Offset = i64;
 
-/// A node with the data folder that has its votes.
+/// A node with the data directory that has its votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub struct Voter {
     /// The number of the node.
     pub node: NodeId,
-    /// The id of its data folder.
+    /// The id of its data directory.
     pub data: DataId,
 }
 
@@ -33,12 +33,12 @@ pub struct Voter {
 pub struct Voters(BTreeSet<Voter>);
 
 impl Voters {
-    /// Whether `voter` is one of them.
+    /// Whether `voter` is in this set.
     pub fn contains(&self, voter: Voter) -> bool {
         self.0.contains(&voter)
     }
 
-    /// Whether the node is one of them, with any data folder.
+    /// Whether the node is in this set, with any data directory.
     pub fn contains_node(&self, node: NodeId) -> bool {
         self.iter().any(|voter| voter.node == node)
     }
@@ -133,7 +133,7 @@ impl Default for VotersEntry {
 pub struct Ballot {
     /// The latest epoch that the voter knows.
     pub epoch: Epoch,
-    /// Its vote in that epoch. A voter votes once in an epoch.
+    /// The vote in that epoch. A voter votes once in an epoch.
     pub voted_for: Option<Voter>,
     /// The newest voters that are known to be committed. Later ones are in the log.
     pub committed: VotersEntry,

@@ -30,7 +30,7 @@ pub struct AddressBook {
     /// The addresses in the cluster's metadata.
     registered: RefCell<Addresses>,
     /// What other nodes have said about the leader of the metadata quorum, and what the metadata log had at
-    /// the start. Its last entries may not be committed, and so may never get into the metadata.
+    /// the start. The last entries of that log may not be committed, and so may never get into the metadata.
     named: RefCell<Addresses>,
     /// Why the last attempt to reach a node has failed.
     failures: RefCell<BTreeMap<NodeId, String>>,

@@ -1,8 +1,8 @@
 //! Which nodes may connect to this one.
 //!
-//! Invariant: a data folder that has forgotten an accepted start takes part in nothing, and neither does a
-//! second process with a copy of a folder. Both have the identity of a voter and of replicas, without their
-//! votes and records.
+//! Invariant: a data directory that has forgotten an accepted start takes part in nothing, and neither does a
+//! second process with a copy of a directory. Both have the identity of a voter and of replicas, without
+//! their votes and records.
 //!
 //! Tested by `an_old_copy_of_a_disk_is_refused_each_time_and_elects_no_one` and
 //! `a_copy_of_a_running_node_takes_part_in_nothing`.
@@ -76,15 +76,14 @@ impl Replicas {
         Ok(())
     }
 
-    /// Notes where a node can be reached that has connected. A node that another one has replaced, or that
-    /// has the number of a running one, is not meant by that number.
+    /// Notes the address of a node that has connected, unless its number belongs to another node that runs.
     pub(super) fn introduced(&self, other: &OtherNode) {
         if let Some(address) = other.address.as_ref().filter(|_| !self.is_taken(other.voter)) {
             self.addresses.introduce(other.voter.node, address);
         }
     }
 
-    /// Another node says that the cluster can never accept this data folder.
+    /// Another node says that the cluster can never accept this data directory.
     pub(super) fn denied(&self, reason: String) {
         if let Some(log) = self.metadata_log() {
             log.denied(reason);
@@ -96,26 +95,26 @@ impl Replicas {
         self.sessions.inbound().iter().any(|session| session.peer == node && session.newest == levels::FIRST)
     }
 
-    /// Ends the sessions of nodes that do not know the level of the cluster. They have not registered.
+    /// Ends the sessions of nodes that do not know the level of the cluster. Such nodes have not registered.
     pub(super) fn end_earlier_sessions(&self) {
         let level = self.cluster().level;
         self.sessions.end_inbound(|session| session.newest < level);
     }
 
-    /// Ends the sessions of nodes whose number has another data folder or a later start now.
+    /// Ends the sessions of nodes whose number has another data directory or a later start now.
     pub(super) fn end_replaced_sessions(&self) {
         self.sessions.end_inbound(|session| {
             self.registered_start(session.peer).is_some_and(|start| session.history.lacks(start))
         });
     }
 
-    /// Whether the cluster means this process by the number of this node. Another one may have replaced it
-    /// while it stood still.
+    /// Whether this process is the one that is registered with this node's number. Another process may have
+    /// replaced it while it was paused.
     pub(super) fn is_member(&self) -> bool {
         self.registered_start(self.identity.me) == Some(self.identity.start())
     }
 
-    /// The start with which a node has registered with this data folder. `None` for an old disk, and for a
+    /// The start with which a node has registered with this data directory. `None` for an old disk, and for a
     /// new one whose registration this shard has not applied yet.
     pub(super) fn registered_start(&self, voter: Voter) -> Option<Start> {
         let cluster = self.cluster();

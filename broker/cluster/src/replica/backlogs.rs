@@ -67,7 +67,7 @@ impl Replicas {
         all
     }
 
-    /// All readers have partitions of the same shard on another node.
+    /// Asks another node for backlogs. One shard there must lead the partitions of all readers.
     async fn ask_backlogs(&self, readers: Vec<Reader>) -> Option<Vec<Option<Backlog>>> {
         let deadline = now() + BACKLOGS_WITHIN;
         let partition = stored_id(readers.first()?.partition);

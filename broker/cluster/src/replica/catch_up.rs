@@ -38,10 +38,10 @@ struct Unreported {
 /// The backlogs of one session.
 #[derive(Default)]
 pub struct CatchUp {
-    /// Each with its number of offsets.
+    /// The partitions with a backlog, each with its number of offsets.
     queue: RefCell<BTreeSet<(i64, PartitionId)>>,
     unreported: RefCell<VecDeque<Unreported>>,
-    /// The bytes of those packets, and the most that the reads in progress add.
+    /// The bytes of the unreported packets, and the most that the reads in progress add.
     used: Cell<usize>,
     /// The shortest time from a packet to its report.
     round_trip: Cell<Option<Duration>>,
@@ -57,8 +57,8 @@ impl CatchUp {
         self.changed.notify_all();
     }
 
-    /// Waits until a packet may be sent, and returns its partition. It has a slot in the window then, until
-    /// [`CatchUp::read`]. `rates` is asked from time to time.
+    /// Waits until a packet may be sent, and returns its partition. The packet then has a slot in the window,
+    /// until [`CatchUp::read`]. `rates` is asked from time to time.
     pub async fn next(&self, rates: impl AsyncFn() -> Vec<Arc<Bucket>>) -> PartitionId {
         loop {
             let changed = self.changed.notified();

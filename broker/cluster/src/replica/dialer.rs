@@ -97,8 +97,8 @@ enum Failure {
     NotAsked,
 }
 
-/// What another node says against this one. It counts only if it lasts: the process that this one replaces
-/// may just have ended, or the other node has not applied a change of the cluster yet.
+/// The reason why another node refuses this one. A refusal counts only if it lasts: the process that this one
+/// replaces may just have ended, or the other node has not applied a change of the cluster yet.
 #[derive(Default)]
 struct Complaint {
     words: String,
@@ -106,7 +106,7 @@ struct Complaint {
 }
 
 impl Complaint {
-    /// Notes the words. Returns true once, when they have been the same for a while.
+    /// Notes the reason. Returns true once, when it has been the same for a while.
     fn lasts(&mut self, words: &str) -> bool {
         if words != self.words {
             *self = Complaint { words: words.to_owned(), since: Some(now()) };
@@ -161,12 +161,12 @@ async fn connect(
     }
 }
 
-/// Serves the connection of another node to this shard. Its `Hello` was checked.
+/// Serves the connection of another node to this shard. The caller has checked its `Hello`.
 #[boxed]
 pub async fn accept(replicas: Rc<Replicas>, stream: Stream, other: OtherNode) {
     let denial = match replicas.check_node(&other) {
         Ok(()) => None,
-        // It tries again.
+        // The other node tries again.
         Err(NotAdmitted::NotReady) => return stream.shutdown(),
         Err(NotAdmitted::Denied(denial)) => Some(denial),
     };

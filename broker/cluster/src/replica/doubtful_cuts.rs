@@ -24,7 +24,7 @@ use super::role::Replica;
 use super::session::Session;
 
 impl Replicas {
-    /// This node is in sync in a leader epoch of the replica, or it is not.
+    /// Notes the leader epoch in which this replica is in sync. `None`: it is not in sync.
     pub(super) fn note_in_sync(&self, replica: &Replica, epoch: Option<Epoch>) {
         let since = epoch.map(|epoch| self.in_sync_since(replica).unwrap_or(epoch));
         replica.in_sync_since.set(since.map(|epoch| (epoch, self.liveness.unseen_starts())));
@@ -46,20 +46,21 @@ impl Replicas {
         }
     }
 
-    /// How often shard 0 has noted such a start.
+    /// How often this node has met a new start of another node while it had no contact.
     pub fn unseen_starts(&self) -> u32 {
         self.liveness.unseen_starts()
     }
 
-    /// Takes that count over: only shard 0 meets all voters.
+    /// Takes the count of unseen starts from shard 0, because only that shard meets all voters.
     pub fn set_unseen_starts(&self, count: u32) {
         self.liveness.raise_unseen_starts(count);
     }
 
-    /// Call this before the records from `from` on are removed. `vouched` is what the leader has said.
+    /// Call this before the records from `from` on are removed. `vouched` is the epoch since which the leader
+    /// has been in sync, if it has reported one.
     ///
     /// # Errors
-    /// If they must be kept, and cannot be now.
+    /// If the records need a side file, and it cannot be written now.
     pub(super) async fn before_cut(
         &self,
         replica: &Replica,
@@ -92,8 +93,9 @@ impl Replicas {
         Ok(())
     }
 
-    /// The leader lacks acknowledged records from `from` on, so the replica does not follow. It also makes a
-    /// side file, because a move or retention may remove its log later. Each call tries that until it works.
+    /// The leader lacks acknowledged records from `from` on, so the replica does not follow. The records are
+    /// also copied into a side file, because a move or retention may remove the log later. Each call tries
+    /// that again, until it works.
     pub(super) fn diverge(self: &Rc<Self>, replica: &Rc<Replica>, from: Offset) {
         let id = replica.partition.id();
         self.watchlist.watch(replica);

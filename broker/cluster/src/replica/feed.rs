@@ -46,7 +46,7 @@ async fn send_backlogs(replicas: Rc<Replicas>, session: Rc<Session>) {
     }
 }
 
-/// A slot in the window for backlogs. It is given back, or filled, when this is dropped.
+/// A slot in the window for backlogs. Dropping it frees the slot, or fills it with the bytes that were sent.
 struct Slot {
     session: Rc<Session>,
     id: PartitionId,

@@ -163,7 +163,7 @@ impl Replicas {
         .detach();
     }
 
-    /// Replaces a damaged log: it is emptied, and the leader sends it again. The damaged files are kept.
+    /// Replaces a corrupt log: it is emptied, and the leader sends it again. The corrupt files are kept.
     /// Before that, the cluster must know that this replica lacks records. Otherwise it could be elected.
     fn rebuild(self: &Rc<Self>, replica: &Rc<Replica>) {
         replica.is_shortening.set(true);
@@ -197,7 +197,7 @@ impl Replicas {
         matches!(self.proposals.propose(damaged).await, Decision::Applied(_))
     }
 
-    /// A leader with a damaged log can append nothing. If another replica is in sync, that one leads from now
+    /// A leader with a corrupt log can append nothing. If another replica is in sync, that one leads from now
     /// on, and this one is rebuilt.
     pub(super) fn give_up_damaged(self: &Rc<Self>, replica: &Rc<Replica>) {
         if !self.gives_up(&replica.partition) || replica.is_shortening.replace(true) {
@@ -224,7 +224,8 @@ impl Replicas {
         if is_volatile && id.is_records() { Level::Memory } else { Level::Disk }
     }
 
-    /// Without the wait, a crash could undo the reset after the replica was in sync.
+    /// Resets a log, and waits until that is durable. Otherwise a crash could undo the reset after the
+    /// replica was in sync.
     async fn reset_durably(&self, partition: &Rc<Partition>, at: Offset) -> Result<(), CutError> {
         self.store.store_remote_parts().await?;
         self.store.reset(partition, at).await?;
@@ -283,7 +284,7 @@ impl Replicas {
             is_attached = follows.follower.attachment() == Some(attachment);
             match is_awaited {
                 true => self.report(replica, follows),
-                // The commit is reported.
+                // The report follows after the commit.
                 false => self.take_watermark(replica, follows),
             }
         }

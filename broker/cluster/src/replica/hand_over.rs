@@ -21,8 +21,8 @@ impl Replicas {
         self.complete(&self.roles.of_topics(Replica::is_leader)).await;
     }
 
-    /// Holds new batches of these partitions back, or of all, and completes the others. It does so only for a
-    /// moment: the election may not happen.
+    /// Holds new batches of these partitions back, or of all, and completes the others. The hold is short,
+    /// because the election may not happen.
     #[boxed]
     pub async fn hand_over_for_election(self: &Rc<Self>, only: &[PartitionId]) {
         let logs = match only {

@@ -49,8 +49,8 @@ impl Replicas {
         .detach();
     }
 
-    /// `None`: the session is lost. `Some(None)`: the leader has removed the entry, or is of an earlier
-    /// release.
+    /// Asks the leader for a checksum. `None`: the session is lost. `Some(None)`: the leader has removed the
+    /// entry, or is of an earlier release.
     async fn ask_checksum(&self, session: &Rc<Session>, offset: Offset) -> Option<Option<u32>> {
         let deadline = now() + CHECKSUM_WITHIN;
         match self.requests.ask(session, Request::Checksum(offset), deadline, &|| false).await {
@@ -68,7 +68,7 @@ impl Replicas {
     }
 }
 
-/// The CRC of the batch with this offset. It covers the time of the batch too.
+/// The CRC of the batch with this offset. The CRC covers the timestamps too.
 async fn checksum(log: &Partition, offset: Offset) -> Option<u32> {
     if !(log.start_offset()..log.log_end()).contains(&offset) {
         return None;

@@ -16,14 +16,14 @@ use ringlog_security::access::Principal;
 
 use super::replicas::Replicas;
 
-/// Stands for [`Proof::Registry`] where other inner clients name the mechanism of their login.
+/// Stands for [`Proof::Registry`] where other inner clients name their SASL mechanism.
 const REGISTRY: &str = "registry";
-/// Stands for [`Proof::Gateway`] there.
+/// Stands for [`Proof::Gateway`] in the same field.
 const GATEWAY: &str = "gateway";
 
 /// The way to another node.
 pub struct Route {
-    /// Where it may be, the most probable address first.
+    /// The addresses of the node, the most probable one first.
     pub addresses: Vec<SocketAddr>,
     /// The first bytes of the connection.
     pub opening: Vec<u8>,
@@ -60,16 +60,16 @@ impl Replicas {
     /// Checks the sender of a `Hello` that names this cluster.
     ///
     /// # Errors
-    /// If it is no member.
+    /// If the sender is no member.
     pub fn check_member(&self, hello: &Hello) -> Result<(), String> {
         let refusal = || format!("node {} is not a member of the cluster", hello.from.node);
         self.registered_start(hello.from).map(drop).ok_or_else(refusal)
     }
 
-    /// The user of an inner client of another node. Its `Hello` was checked.
+    /// The user of an inner client of another node. The caller has checked the `Hello`.
     ///
     /// # Errors
-    /// Why it is refused.
+    /// Why the client is refused.
     pub fn caller_of(&self, hello: &Hello, client: InnerClient) -> Result<Caller, String> {
         self.check_member(hello)?;
         let InnerClient { user, groups, has_unknown_groups, proof, address, has_tls } = client;

@@ -83,7 +83,7 @@ impl Replicas {
         Some(known.isr.union(&known.elr).copied().collect())
     }
 
-    /// Whether this node is about to leave the partition to another leader, because its own log is damaged.
+    /// Whether this node is about to leave the partition to another leader, because its own log is corrupt.
     pub fn gives_up(&self, partition: &Partition) -> bool {
         partition.quarantined().is_some() && self.has_other_leader(partition.id())
     }

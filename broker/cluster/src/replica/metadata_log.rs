@@ -26,7 +26,7 @@ pub trait MetadataLog {
     fn lacks_room(&self);
     /// The log was cut, or more of it is on stable storage.
     fn log_changed(&self);
-    /// The log is damaged. Returns whether it may be emptied, and copied from the leader. The other nodes
+    /// The log is corrupt. Returns whether it may be emptied, and copied from the leader. The other nodes
     /// count on what this one has stored, so this node must first note durably that it does not vote.
     fn may_be_emptied(&self) -> bool;
     /// The leader has reported its high watermark.
@@ -37,9 +37,9 @@ pub trait MetadataLog {
     fn leader(&self) -> Option<(Epoch, Voter)>;
     /// The nodes that vote. Without connections to them there is no leader.
     fn voters(&self) -> Vec<NodeId>;
-    /// The newest start of a data folder that the cluster has accepted, as far as this node knows.
+    /// The newest start of a data directory that the cluster has accepted, as far as this node knows.
     fn accepted_start(&self, data: DataId) -> Option<Start>;
-    /// The cluster can never accept this data folder.
+    /// The cluster can never accept this data directory.
     fn denied(&self, reason: String);
     /// The process of another node has ended.
     fn ended(&self, node: Voter);

@@ -1,4 +1,4 @@
-//! Asks whole nodes for their disks and mirrors, and answers them. Both sides are on shard 0.
+//! Sends and answers requests about a whole node, such as the usage of its disk. Both sides are on shard 0.
 
 use std::rc::Rc;
 
@@ -16,8 +16,8 @@ use super::role::stored_id;
 use super::session::Session;
 
 impl Replicas {
-    /// Asks a node, which may be this one. `None`: it does not run or answer, or the feature level is too
-    /// low.
+    /// Asks a node, which may be this one. `None`: the node does not run or answer, or the feature level is
+    /// too low.
     pub async fn send_node_request(&self, node: NodeId, request: NodeRequest) -> Option<Vec<u8>> {
         if self.cluster().level < levels::SITES || !self.cluster().is_active(node) {
             return None;

@@ -52,8 +52,8 @@ impl Replicas {
         }
     }
 
-    /// Whether a large packet reaches a node in time, on the way that its batches take. If it is lost, that
-    /// session stands still until it is opened again.
+    /// Whether a large packet reaches a node in time, in the session that carries its batches. If the packet
+    /// is lost, that session is blocked until it is opened again.
     pub async fn reaches(&self, node: NodeId) -> bool {
         let is_for_batches = |session: &&Rc<Session>| {
             session.peer.node == node && !session.cursors.borrow().contains_key(&METADATA_PARTITION)

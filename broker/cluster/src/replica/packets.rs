@@ -32,7 +32,7 @@ impl PacketReader {
     /// The next packet. `None` at the end of the stream.
     ///
     /// # Errors
-    /// Those of recv(2), and `InvalidData` if the bytes are no packet.
+    /// The errors of recv(2), and `InvalidData` if the bytes are no packet.
     pub async fn next(&mut self) -> io::Result<Option<Received>> {
         loop {
             if let Some(packet) = self.split()? {
@@ -63,7 +63,7 @@ impl PacketReader {
 }
 
 /// Reads the first packet of a connection and no byte after it, so that the socket can move to another core.
-/// It may come from a stranger, so it must be short.
+/// The sender is not checked yet, so the packet must be short.
 ///
 /// # Errors
 /// As [`PacketReader::next`].

@@ -14,7 +14,7 @@ use super::session::Session;
 
 impl Replicas {
     /// Sends a request to the leader of a partition, which is another node. `None`: there is no answer, so
-    /// it may have been done or not.
+    /// the tasks may have been done or not.
     pub async fn send_queue_request(&self, partition: PartitionId, request: QueueRequest) -> Option<String> {
         let deadline = now() + DECIDED_WITHIN;
         let session = self.session_to_leader(partition).await?;

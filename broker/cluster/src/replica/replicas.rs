@@ -63,15 +63,17 @@ pub struct Replicas {
     /// The number of the last attachment.
     pub(super) attachments: Cell<u64>,
     pub(super) stalls: Stalls,
-    /// The partitions of which this shard has begun to lead a further log. The queues take them.
+    /// The partitions whose state log or schedule log this shard has begun to lead. The queues read this.
     pub led_further_logs: Pending<PartitionId>,
     /// What this shard proposes to the metadata quorum.
     pub proposals: Proposals,
-    /// Weak, because the quorum owns these replicas. A circle would keep the files of an ended node open.
+    /// Weak, because the quorum owns these replicas. A reference cycle would keep the files of an ended node
+    /// open.
     metadata_log: OnceCell<Weak<dyn MetadataLog>>,
-    /// The followers that must flush to begin where their leaders do. `None`: no task does that now.
+    /// The followers that must flush before they can take their leader's start offset. `None`: no task
+    /// flushes them now.
     pub(super) due_starts: RefCell<Option<BTreeSet<PartitionId>>>,
-    /// Replicas with acknowledged records that their leader lacks, and whether those are in a side file.
+    /// The replicas with acknowledged records that their leader lacks. True: a side file has those records.
     pub(super) diverged: RefCell<BTreeMap<PartitionId, bool>>,
     /// The metadata log was compared with a leader's by content, or this node has led it.
     pub(super) has_checked_history: Cell<bool>,
@@ -86,13 +88,13 @@ pub struct Replicas {
 /// What has happened to the partitions of a shard.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Changes {
-    /// It has begun to lead a partition.
+    /// How often the shard has begun to lead a partition.
     pub elections: u64,
-    /// It has begun to lead a partition although it was not in sync.
+    /// How often it was elected although its replica was not in sync.
     pub unclean_elections: u64,
-    /// An in-sync set has got another size.
+    /// How often the size of an in-sync set has changed.
     pub in_sync_changes: u64,
-    /// As a follower, it has kept records in a side file that its leader lacks.
+    /// How often a follower has copied records that its leader lacks into a side file.
     pub doubtful_cuts: u64,
 }
 
@@ -149,8 +151,8 @@ impl Replicas {
         self.cluster.borrow()
     }
 
-    /// When a node last sent anything to this shard. Another one that was started with the same number is not
-    /// meant: it has another data folder.
+    /// When a node last sent anything to this shard. A process with the same number and another data
+    /// directory does not count.
     pub fn heard_at(&self, node: Voter) -> Instant {
         self.liveness.heard_at(node)
     }
@@ -194,7 +196,7 @@ impl Replicas {
         }
         match packet {
             Packet::Attach { partition, attachment, leader_epoch, log } => {
-                // The follower reads the answers without waiting for anything, so this ends.
+                // This wait ends, because the follower reads the answers without waiting for anything.
                 session.outbox().wait_for_room().await;
                 let session = Rc::clone(session);
                 let request = AttachRequest { session, attachment, leader_epoch, log };

@@ -13,9 +13,9 @@ use super::role::{Replica, Role};
 /// What a follower lacks, over all partitions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FollowerLag {
-    /// By the mean size of the records in each partition.
+    /// The bytes, estimated from the mean size of the records in each partition.
     pub bytes: u64,
-    /// The longest time.
+    /// The longest lag of a partition, in milliseconds.
     pub ms: u64,
 }
 
@@ -31,7 +31,8 @@ impl Replicas {
         *self.changes.borrow()
     }
 
-    /// This node leads a partition in this state from now on.
+    /// Counts an election or a change of the in-sync set. `known` is the new state of a partition that this
+    /// node leads.
     pub(super) fn count_change(&self, replica: &Replica, known: &state::Partition) {
         let mut changes = self.changes.borrow_mut();
         let in_sync_before = replica.in_sync.replace(known.isr.len());

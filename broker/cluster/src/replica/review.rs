@@ -129,8 +129,9 @@ impl Replicas {
         review_logs(leaders, self.now_ms(), heard_at)
     }
 
-    /// Whether the followers of a new leader get more time to attach. With many partitions they need it. As
-    /// long as no record waits for them, two entries that remove and add each of them would only delay them.
+    /// Whether the followers of a new leader get more time to attach. They need that time if there are many
+    /// partitions. As long as no record waits for them, two entries that remove and add each of them would
+    /// only delay them.
     fn awaits_followers(&self, logs: &[Rc<Replica>], all: &[&mut Leads]) -> bool {
         let time = ATTACHED_EACH_WITHIN * self.roles.count() as u32;
         all.iter().any(|leads| !leads.leader.has_compared_logs())

@@ -18,7 +18,7 @@ use super::session::Session;
 
 /// A log of this shard that belongs to the cluster.
 pub struct Replica {
-    /// Its log.
+    /// The log.
     pub partition: Rc<Partition>,
     /// The role of this node.
     pub role: RefCell<Role>,
@@ -51,11 +51,11 @@ pub enum Role {
 
 /// The state of a leader.
 pub struct Leads {
-    /// The rules.
+    /// The state machine.
     pub leader: Leader,
     /// The sessions of the attached followers.
     pub sessions: Vec<Rc<Session>>,
-    /// The id of the data folder with which each follower attached last.
+    /// The id of the data directory with which each follower attached last.
     pub folders: BTreeMap<NodeId, u128>,
     /// The followers do not know the last high watermark.
     pub owes_watermark: bool,
@@ -63,7 +63,7 @@ pub struct Leads {
     pub reviewed_start: i64,
     /// When this node began to lead. The followers need some time to attach after that.
     pub since: Instant,
-    /// Since when it commits nothing for lack of followers, although an eligible one runs.
+    /// Since when the leader commits nothing for lack of followers, although an eligible one runs.
     pub alone_since: Option<Instant>,
     /// The followers at which consumers read, and when each has last said so.
     pub with_readers: Vec<(NodeId, Instant)>,
@@ -71,7 +71,7 @@ pub struct Leads {
 
 /// The state of a follower.
 pub struct Follows {
-    /// The rules.
+    /// The state machine.
     pub follower: Follower,
     /// The leader.
     pub leader: NodeId,
@@ -79,16 +79,16 @@ pub struct Follows {
     pub is_replaced: bool,
     /// The ends in the last report to the leader.
     pub reported: Option<Ends>,
-    /// What it does to be attached, if it is not.
+    /// The state of the request to attach, while the follower is not attached.
     pub asking: Asking,
     /// The number of an attachment, and the epoch since which the leader had been in sync when it answered.
     pub leader_in_sync_since: Option<(u64, Epoch)>,
-    /// When it has last said to the leader that consumers read here.
+    /// When the follower last reported to the leader that consumers read here.
     pub readers_noted: Option<Instant>,
 }
 
 impl Follows {
-    /// Whether it follows this node, and has not asked it in a session that lasts.
+    /// Whether `node` is the leader, and the follower has no request to it in an open session.
     pub fn waits_for(&self, node: NodeId) -> bool {
         self.leader == node && (matches!(self.asking, Asking::After(_)) || self.asking.is_due())
     }
@@ -103,28 +103,28 @@ impl Follows {
 
 /// A follower wants the log of a partition.
 pub struct AttachRequest {
-    /// The session in which it asks.
+    /// The session of the request.
     pub session: Rc<Session>,
     /// Identifies the answer.
     pub attachment: Attachment,
-    /// The leadership that it wants to follow.
+    /// The leader epoch that the follower knows.
     pub leader_epoch: Epoch,
-    /// Its log.
+    /// The log.
     pub log: LogState,
 }
 
 /// How far a follower is with its request for the leader's log.
 pub enum Asking {
-    /// It asks from this time on.
+    /// The follower asks at this time or later.
     After(Instant),
-    /// Its request waits until the session has room.
+    /// The request waits until the session has room.
     Queued(Rc<Session>),
     /// The leader has not answered. Another request would only make its work longer.
     Sent(Rc<Session>),
 }
 
 impl Asking {
-    /// Whether it must ask now.
+    /// Whether the follower must ask now.
     pub fn is_due(&self) -> bool {
         match self {
             Asking::After(at) => now() >= *at,
@@ -161,12 +161,12 @@ impl Replica {
         }
     }
 
-    /// The ends of its log.
+    /// The ends of the log.
     pub fn ends(&self) -> Ends {
         Ends { log_end: self.partition.log_end(), durable_end: self.partition.durable_end() }
     }
 
-    /// The state of its log.
+    /// The state of the log, for a comparison with another replica.
     pub fn log_state(&self) -> LogState {
         let (start, ends) = (self.partition.disk_start(), self.ends());
         let high_watermark = self.partition.high_watermark();
@@ -176,7 +176,8 @@ impl Replica {
 
 /// The epochs of the log, as the crate `replication` needs them: from the first offset on. The storage
 /// forgets the oldest of many epochs. The records of those epochs then count as the first one that it knows.
-/// It knows none if its checkpoints were lost. The log is damaged then, and all records count as epoch 0.
+/// The storage knows no epoch if its checkpoints were lost. The log is corrupt then, and all records count as
+/// epoch 0.
 fn history(partition: &Partition, start: i64, log_end: i64) -> Vec<EpochStart> {
     if start == log_end {
         return Vec::new();

@@ -86,8 +86,8 @@ impl RoleTable {
         }
     }
 
-    /// Visits up to `count` replicas, from the first one or after the id `after`. Returns the last id. `visit`
-    /// must not add or remove a replica.
+    /// Visits up to `count` replicas, from the first one or after the id `after`. Returns the last id.
+    /// `visit` must not add or remove a replica.
     pub(super) fn visit_some(
         &self,
         after: Option<PartitionId>,

@@ -133,7 +133,7 @@ impl Replicas {
             return;
         }
         let (cluster, id) = (self.cluster.borrow(), cluster_id(log));
-        // Its topic may be deleted since.
+        // The topic may have been deleted since.
         let Some(known) = cluster.partitions.get(&id) else { return };
         let level = self.level_of(log);
         let me = self.identity.me.node;
@@ -141,7 +141,8 @@ impl Replicas {
         let Some(replica) = self.replica_of(log, is_here) else { return };
         let is_one_behind = known.isr.len() < known.replicas.len();
         replica.partition.keep_deletes(is_one_behind && !mutant("compaction-forgets-replica"));
-        // Nothing is committed without an eligible replica. But it may be one from before its restart.
+        // Nothing is committed without an eligible replica. But this replica may have become eligible before
+        // its restart.
         if !known.elr.contains(&me) {
             self.note_in_sync(&replica, known.isr.contains(&me).then_some(known.leader_epoch));
         }

@@ -46,7 +46,7 @@ pub struct Cursor {
     pub is_queued: bool,
 }
 
-/// What waits until the other node can be sent more.
+/// Work that waits for room in the outbox.
 pub enum Next {
     /// This node follows the partition, and asks for its log.
     Request(PartitionId),
@@ -58,9 +58,9 @@ pub enum Next {
 pub struct Session {
     /// The other node.
     pub peer: Voter,
-    /// Its starts.
+    /// The starts of the other node.
     pub history: History,
-    /// The newest level that its software knows.
+    /// The newest feature level that the other node knows.
     pub newest: Level,
     heard_at: Cell<Instant>,
     outbox: Rc<Outbox>,
@@ -201,7 +201,7 @@ impl Session {
         stream.shutdown();
     }
 
-    /// Sends a sign of life regularly, with the leader of the metadata quorum, and what this node knows.
+    /// Sends a heartbeat regularly, with the leader of the metadata quorum, and what this node knows.
     pub async fn beat(
         &self,
         leader: impl Fn() -> Option<(Epoch, Voter, String)>,

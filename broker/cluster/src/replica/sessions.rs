@@ -43,7 +43,8 @@ impl Sessions {
         self.inbound.borrow_mut().push(Rc::clone(session));
     }
 
-    /// Removes a session of either direction. If this shard has opened it, returns the shard at its other end.
+    /// Removes a session of either direction. If this shard has opened it, returns the shard at its other
+    /// end.
     pub(super) fn remove(&self, session: &Rc<Session>) -> Option<PeerShard> {
         let opened = self.outbound.borrow_mut().extract_if(.., |_, known| Rc::ptr_eq(known, session)).next();
         self.inbound.borrow_mut().retain(|known| !Rc::ptr_eq(known, session));

@@ -1,5 +1,5 @@
-//! Finds the followers that have stalled. A review comes too seldom for that, so each shard has one timer. It
-//! runs only while acknowledgements wait for one follower alone.
+//! Finds the followers that have stalled. A review comes too seldom for that, so each shard has one timer.
+//! The timer runs only while acknowledgements wait for one follower alone.
 //!
 //! Invariant: a replica with `is_timed` is in `Stalls::timed`, and only once.
 

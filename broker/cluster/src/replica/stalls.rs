@@ -33,7 +33,7 @@ impl Stalls {
         Stalls { least_ms: least.as_millis() as u64, usual, logged_ms, timed, arrived }
     }
 
-    /// A follower is about to report.
+    /// Measures the delay of a follower. Call this before the leader handles its report.
     pub(super) fn note_delay(&self, leader: &Leader, node: NodeId, now_ms: u64) {
         if self.are_sought(leader)
             && let Some(ms) = leader.delay_ms(node, now_ms)
@@ -59,7 +59,7 @@ impl Stalls {
         self.least_ms < MAX_LAG_MS && leader.could_spare_follower()
     }
 
-    /// A follower has stalled in one partition.
+    /// Logs that a follower has stalled, unless that was logged a moment ago.
     pub(super) fn log(&self, node: NodeId, now_ms: u64) {
         let mut logged_ms = self.logged_ms.borrow_mut();
         if logged_ms.get(&node).is_none_or(|at_ms| now_ms - at_ms >= LOG_EVERY_MS) {

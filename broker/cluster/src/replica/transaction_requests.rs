@@ -1,7 +1,7 @@
 //! Asks other nodes about transactions, and answers them.
 //!
-//! A request goes to the shard that owns a partition, on the node that leads it. There it is a message like
-//! one of that node's own cores.
+//! A request goes to the shard that owns a partition, on the node that leads it. That shard handles it like a
+//! message from a core of its own node.
 
 use std::rc::Rc;
 
@@ -18,9 +18,9 @@ use super::requests::{Request, Response};
 use super::role::cluster_id;
 use super::session::Session;
 
-/// The errors of these answers have Kafka's numbers. Another node leads the partition.
+/// Kafka's error code: another node leads the partition.
 pub const NOT_LEADER: i16 = 6;
-/// Another coordinator has replaced the one that asks.
+/// Kafka's error code: another coordinator has replaced the one that asks.
 pub const FENCED_COORDINATOR: i16 = 52;
 
 impl Replicas {
@@ -62,7 +62,7 @@ impl Replicas {
         }
     }
 
-    /// Lets this shard answer another node.
+    /// Passes the request of another node to this shard's core, and sends the answer.
     pub(super) fn answer_transaction_request(
         &self,
         session: &Rc<Session>,

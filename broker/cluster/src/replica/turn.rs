@@ -1,5 +1,5 @@
 //! Keeps the turns of a task short. A core has one thread, and everything else waits for the end of the turn,
-//! also the signs of life for other nodes.
+//! also the heartbeats for other nodes.
 
 use ringlog_reactor::yield_now;
 
@@ -13,7 +13,7 @@ impl Turn {
     /// The steps of one turn: about a tenth of a millisecond.
     pub const STEPS: u32 = 100;
 
-    /// Call this after each step of a long loop. It sometimes lets other tasks run.
+    /// Call this after each step of a long loop. After [`Turn::STEPS`] steps, it lets other tasks run.
     pub async fn step(&mut self) {
         self.steps += 1;
         if self.steps == Turn::STEPS {

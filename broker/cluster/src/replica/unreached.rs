@@ -20,7 +20,7 @@ impl Replicas {
         self.liveness.unreached()
     }
 
-    /// Adds such nodes of one partition to `found`. Returns whether there may be some later.
+    /// Adds the unreached followers of one partition to `found`. Returns whether there may be some later.
     pub(super) fn find_unreached(
         &self,
         id: PartitionId,

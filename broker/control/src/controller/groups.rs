@@ -19,7 +19,7 @@ impl Controller {
     /// in progress.
     ///
     /// # Errors
-    /// Those of `change`, or if the files cannot be written.
+    /// The errors of `change`, or if the files cannot be written.
     pub async fn change_group<E: From<TopicError>>(
         &self,
         name: &str,

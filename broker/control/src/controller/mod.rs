@@ -110,7 +110,8 @@ impl Controller {
 
     /// Creates topics that the cluster has created, with the partitions of this node.
     ///
-    /// # Errors If they could not be created.
+    /// # Errors
+    /// If they could not be created.
     pub async fn host(&self, topics: Vec<(Topic, HostedTopic)>) -> Result<(), TopicError> {
         let _turn = self.take_turn().await?;
         let topics = topics.into_iter().map(|(topic, hosted)| (Arc::new(topic), Arc::new(hosted)));
@@ -124,9 +125,10 @@ impl Controller {
         self.metadata.borrow()
     }
 
-    /// The folder may have data of this level from now on. Earlier releases refuse it then.
+    /// The data directory may have data of this level from now on. Earlier releases refuse it then.
     ///
-    /// # Errors If that is not durable.
+    /// # Errors
+    /// If that is not durable.
     pub async fn raise_level(&self, level: Level) -> Result<(), TopicError> {
         if self.metadata.borrow().node.level >= level {
             return Ok(());
@@ -153,7 +155,8 @@ impl Controller {
 
     /// Creates more partitions of a topic. The cluster has moved them to this node.
     ///
-    /// # Errors If they could not be created. They are removed again then.
+    /// # Errors
+    /// If they could not be created. They are removed again then.
     pub async fn add_partitions(&self, added: HostedTopic) -> Result<(), TopicError> {
         let _turn = self.take_turn().await?;
         // An earlier replica may have left files.
@@ -218,7 +221,8 @@ impl Controller {
     /// Makes a topic visible as the cluster has it, with changed settings too. An earlier attempt to create
     /// it may have failed after its partitions were created.
     ///
-    /// # Errors If the cluster's file could not be written.
+    /// # Errors
+    /// If the cluster's file could not be written.
     pub async fn publish(&self, topic: &Topic) -> Result<(), TopicError> {
         if self.metadata.borrow().cluster.topics.contains(topic) {
             return Ok(());
@@ -260,7 +264,8 @@ impl Controller {
         checked.into_iter().map(|checked| checked.and_then(|_| made.clone())).collect()
     }
 
-    /// Changes users, rules and quotas. On a full disk too: a rule may have to go at once.
+    /// Changes users, ACLs and quotas. That works on a full disk too, because an ACL may have to be removed
+    /// at once.
     pub async fn change_access(&self, changes: &AccessChanges) -> Result<(), TopicError> {
         let _turn = self.take_turn().await?;
         let mut cluster = self.metadata.borrow().cluster.clone();
@@ -289,7 +294,7 @@ impl Controller {
         Ok(true)
     }
 
-    /// Adds partitions to topics. Those that can have more get them together.
+    /// Adds partitions to topics. The valid changes are made together.
     pub async fn grow(&self, wanted: &[Growth]) -> Vec<Result<(), TopicError>> {
         let _turn = match self.take_turn().await {
             Ok(turn) => turn,
@@ -317,7 +322,7 @@ impl Controller {
         checked.into_iter().map(|checked| checked.and_then(|()| made.clone())).collect()
     }
 
-    /// Adds partitions to topics that are as given then.
+    /// Creates the added partitions, and then stores the grown topics.
     async fn add_to(&self, grown: &[(Topic, Arc<HostedTopic>)]) -> Result<(), TopicError> {
         if grown.is_empty() {
             return Ok(());

@@ -21,7 +21,7 @@ use crate::at_once::at_once;
 use crate::topic_error::{StoreFailure, TopicError};
 
 impl Controller {
-    /// Deletes topics and their files. Those that exist are deleted together.
+    /// Deletes topics and their files. All that exist are deleted together.
     pub async fn delete(&self, names: &[String]) -> Vec<Result<(), TopicError>> {
         let ids: Vec<Option<u64>> = names.iter().map(|name| self.metadata.borrow().topic_id(name)).collect();
         let deleted = async {
@@ -43,7 +43,8 @@ impl Controller {
     /// Deletes topics, and returns what this node had of them. The files are removed by
     /// [`Controller::remove_left_files`].
     ///
-    /// # Errors If the change could not be made durable.
+    /// # Errors
+    /// If the change could not be made durable.
     pub async fn withdraw(&self, ids: impl Iterator<Item = u64>) -> Result<Vec<HostedTopic>, TopicError> {
         let _turn = self.take_turn().await?;
         let mut next = self.metadata.borrow().clone();
@@ -77,7 +78,8 @@ impl Controller {
 
     /// Removes the files of deleted topics, and of partitions that were moved to other nodes.
     ///
-    /// # Errors If some could not be removed. The next call or the next start tries again.
+    /// # Errors
+    /// If some could not be removed. The next call or the next start tries again.
     pub async fn remove_left_files(&self) -> Result<(), TopicError> {
         let _turn = self.take_turn().await?;
         let deleting = self.metadata.borrow().node.deleting.clone();
@@ -107,7 +109,8 @@ impl Controller {
     /// Removes partitions of a topic. The cluster has moved them to other nodes. Their files are removed by
     /// [`Controller::remove_left_files`].
     ///
-    /// # Errors If that is not durable.
+    /// # Errors
+    /// If that is not durable.
     pub async fn remove_partitions(&self, removed: HostedTopic) -> Result<(), TopicError> {
         let _turn = self.take_turn().await?;
 
@@ -121,7 +124,8 @@ impl Controller {
     /// Removes the files, and then the entries in `deleting`. In between, the cluster's file is written
     /// without the names of deleted topics.
     ///
-    /// # Errors If some files could not be removed. The others are gone.
+    /// # Errors
+    /// If some files could not be removed. The others are gone.
     pub(super) async fn finish_removals(&self, removed: &[HostedTopic]) -> Result<(), TopicError> {
         let noted: BTreeSet<u64> = self.metadata().node.deleting.iter().map(|left| left.id).collect();
         assert!(removed.iter().all(|left| noted.contains(&left.id)), "a removal is durable before it begins");

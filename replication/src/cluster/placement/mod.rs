@@ -227,8 +227,8 @@ pub fn balanced(cluster: &Cluster, usage: &Usage) -> Vec<Move> {
     changed.map(|(partition, then)| Move { partition, replicas: then.target().collect() }).collect()
 }
 
-/// Whether a balance gains enough to begin it without an operator: it mends racks, evens out bytes or load,
-/// or moves a tenth of a node's replicas.
+/// Whether a balance gains enough to begin it without an operator: it spreads replicas over racks, evens out
+/// bytes or load, or moves a tenth of a node's replicas.
 pub fn is_worth_balancing(cluster: &Cluster, usage: &Usage) -> bool {
     let moves = balanced(cluster, usage);
     let is_crowded = |one: &Move| cluster.is_crowded(&cluster.partitions[&one.partition].replicas);

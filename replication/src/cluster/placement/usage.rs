@@ -2,8 +2,8 @@
 //! log.
 //!
 //! A node has three amounts: its bytes, the writes to its replicas, and the load of its leaders. Each has a
-//! fair share, by the size of its disk or by its shards. What it has above a band around that share costs its
-//! square, so a plan takes most from the nodes that have most.
+//! fair share, by the size of its disk or by its shards. An amount above a band around that share has a cost,
+//! which is the square of the excess, so a plan takes most from the nodes that have most.
 //!
 //! Invariants:
 //! - The cost depends only on the state and on one [`Usage`]. So a plan that only lowers it ends.
@@ -24,7 +24,8 @@ const FAIR: i64 = 1_000_000;
 /// each small change of the load would move partitions.
 const UNEVEN: i64 = FAIR * 115 / 100;
 const EVEN: i64 = FAIR * 105 / 100;
-/// Below this mean for each node, an amount is not worth a move: bytes, and twice bytes a second.
+/// Below this mean for each node, an amount is not worth a move: in bytes for the first amount, and in bytes
+/// a second for the others.
 const LEAST_MEAN: Amounts = [16 << 20, 64 << 10, 64 << 10];
 /// A partition with less than this part of the mean one is placed by numbers alone.
 const LIGHT: i64 = 20;
@@ -110,7 +111,7 @@ struct Scale {
     amounts: Amounts,
     /// First the size of its disk and its shards, and then the fair amounts for those.
     fair: Amounts,
-    /// The bytes that it can still get.
+    /// The bytes that the node can still get.
     room: Option<i64>,
 }
 
@@ -123,7 +124,7 @@ pub struct Scales<'a> {
 }
 
 impl<'a> Scales<'a> {
-    /// For nodes without replicas.
+    /// The scales of these nodes, before any replica is added.
     pub fn new(
         cluster: &Cluster,
         nodes: impl Iterator<Item = NodeId> + Clone,
