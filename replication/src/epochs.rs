@@ -97,8 +97,10 @@ pub fn is_history(starts: &[EpochStart], start: i64, end: i64) -> bool {
 /// All logs that have records of an epoch have them in the same order, and have the same records before them.
 /// So if both logs have records of an epoch, they are equal up to the end of the shorter part.
 pub fn common_end(ours: &[EpochStart], our_end: i64, theirs: &[EpochStart], their_end: i64) -> Option<i64> {
-    let (mut our_end, mut their_end) = (our_end, their_end);
-    let (mut ours, mut theirs) = (ours.iter().rev().peekable(), theirs.iter().rev().peekable());
+    let mut our_end = our_end;
+    let mut their_end = their_end;
+    let mut ours = ours.iter().rev().peekable();
+    let mut theirs = theirs.iter().rev().peekable();
     while let (Some(our), Some(their)) = (ours.peek(), theirs.peek()) {
         if our.epoch == their.epoch {
             return Some(our_end.min(their_end));

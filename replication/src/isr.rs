@@ -96,7 +96,8 @@ impl InSyncSet {
 
     /// Whether both sets wait for the same replicas, and need equally many.
     pub fn is_like(&self, other: &InSyncSet) -> bool {
-        let (ours, theirs) = ((&self.committed, &self.joining), (&other.committed, &other.joining));
+        let ours = (&self.committed, &self.joining);
+        let theirs = (&other.committed, &other.joining);
         ours == theirs && self.is_pending() == other.is_pending() && self.minimum == other.minimum
     }
 
@@ -147,7 +148,8 @@ impl InSyncSet {
         if state.version > self.committed.version {
             *self = InSyncSet::new(state, minimum);
         } else if state.version == self.committed.version && minimum != self.minimum {
-            let (joining, pending) = (std::mem::take(&mut self.joining), self.pending.take());
+            let joining = std::mem::take(&mut self.joining);
+            let pending = self.pending.take();
             *self = InSyncSet { joining, pending, ..InSyncSet::new(self.committed.clone(), minimum) };
         } else {
             return false;

@@ -14,7 +14,8 @@ const FEW_ENTRIES: usize = 50;
 
 /// Returns when each core decides by these entries.
 pub async fn publish_access(cores: &Cores, entries: Entries) {
-    let (is_quick, entries) = (entries.len() <= FEW_ENTRIES, Arc::new(entries));
+    let is_quick = entries.len() <= FEW_ENTRIES;
+    let entries = Arc::new(entries);
     let read = move || Access::read(&*entries).map(Arc::new);
     let access =
         match if is_quick { read() } else { READER.run(read.clone()).await.unwrap_or_else(|_| read()) } {

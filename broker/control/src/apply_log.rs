@@ -72,7 +72,8 @@ impl Quorum {
     }
 
     pub(crate) async fn apply_entries(&self) {
-        let (mut has_failed, mut tried_at) = (false, now());
+        let mut has_failed = false;
+        let mut tried_at = now();
         loop {
             let changed = self.log.changed();
             while self.applied.get() < self.log.high_watermark() {
@@ -106,7 +107,8 @@ impl Quorum {
     }
 
     async fn apply_batches(&self, batches: &[Bytes]) {
-        let (mut effects, mut entries) = (Effects::default(), Vec::new());
+        let mut effects = Effects::default();
+        let mut entries = Vec::new();
         for batch in batches {
             entries.extend(entries_aside(batch).await);
             yield_now().await;
@@ -205,7 +207,8 @@ impl Quorum {
     /// Notes the topics whose partitions on this node's disk may have to change. That is so when a partition
     /// gets other nodes, and not when it has another leader or another in-sync set.
     fn note_topics(&self, command: &Command, changes: &[Change], effects: &mut Effects) {
-        let (cluster, mut moving) = (self.cluster(), self.moving.borrow_mut());
+        let cluster = self.cluster();
+        let mut moving = self.moving.borrow_mut();
         for change in changes {
             match change {
                 Change::Topic(topic) => drop(effects.topics.insert(*topic)),

@@ -33,7 +33,8 @@ pub(crate) const DEFAULT_REPLICAS: usize = 3;
 impl Quorum {
     /// Creates topics in the cluster, all at the same time. When this returns, this node knows them.
     pub async fn create_topics(&self, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
-        let (mut names, mut commands) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut commands = Vec::new();
         // Each topic is placed as if those before it were there. Otherwise one node would lead all of them.
         let mut planned: Option<Cluster> = None;
         let count = requests.len();
@@ -70,9 +71,10 @@ impl Quorum {
             let replicas = replicas_or_default(&cluster, ReplicaSettings::of(&request.config).replicas);
             return place_new(&cluster, request.partitions, replicas, &request.config).map(drop);
         }
-        match request.nodes.iter().flatten().all(|node| cluster.nodes.contains_key(node)) {
-            true => check_room(cluster.count_logs(), request.partitions),
-            false => Err(TopicError::Quorum(QuorumError::Refused(Refusal::BadReplicas))),
+        if request.nodes.iter().flatten().all(|node| cluster.nodes.contains_key(node)) {
+            check_room(cluster.count_logs(), request.partitions)
+        } else {
+            Err(TopicError::Quorum(QuorumError::Refused(Refusal::BadReplicas)))
         }
     }
 
@@ -190,7 +192,8 @@ impl Quorum {
     pub async fn grow_topics(&self, wanted: &[Growth]) -> Vec<Result<(), TopicError>> {
         let mut results: Vec<Option<Result<(), TopicError>>> = vec![None; wanted.len()];
         loop {
-            let (mut places, mut commands) = (Vec::new(), Vec::new());
+            let mut places = Vec::new();
+            let mut commands = Vec::new();
             // Each is placed as if those before it were there, as in [`Quorum::create_topics`].
             let mut planned = self.cluster().clone();
             for place in (0..wanted.len()).filter(|place| results[*place].is_none()).collect::<Vec<_>>() {
@@ -292,7 +295,8 @@ fn check_racks(
     let racks_of = |nodes: &[NodeId]| {
         set_of(nodes.iter().map(|node| cluster.place_of(*node).rack).filter(|rack| !rack.is_empty()))
     };
-    let (wanted, all) = (min_racks(config), racks_of(&Vec::from_iter(cluster.nodes.keys().copied())));
+    let wanted = min_racks(config);
+    let all = racks_of(&Vec::from_iter(cluster.nodes.keys().copied()));
     if let Some(unknown) =
         leader_racks(config).next().filter(|_| leader_racks(config).all(|rack| !all.contains(rack)))
     {
@@ -334,8 +338,8 @@ fn plan_growth(cluster: &Cluster, wanted: &Growth) -> Result<Command, TopicError
     let present = cluster.partitions_of(topic).count() as u32;
     let added = added_partitions(name, present, *partitions)?;
     check_room(cluster.count_logs(), added * cluster.logs_of(topic).count())?;
-    let (first, count) =
-        (state::PartitionId { topic, index: present }, fewest_replicas(cluster, topic) as usize);
+    let first = state::PartitionId { topic, index: present };
+    let count = fewest_replicas(cluster, topic) as usize;
     let replicas = match nodes.is_empty() {
         true => place_from(cluster, first, added, count, &cluster.topics[&topic].settings.others)
             .map_err(|error| not_placed(error, count))?,

@@ -38,7 +38,9 @@ impl Quorum {
         while !self.standing.is_registered() {
             sleep(QUORUM_TICK).await;
         }
-        let (mut has_contact, mut was_heard, mut heard_at) = (true, true, now());
+        let mut has_contact = true;
+        let mut was_heard = true;
+        let mut heard_at = now();
         // The role in which the leader has answered. A status asks it again, and may have to wait.
         let mut answered_as = None;
         loop {
@@ -64,15 +66,14 @@ impl Quorum {
             }
             was_heard = is_heard;
             // If a majority is heard, it is about to elect a leader, which still knows this node.
-            let patience = match !is_heard && self.hears_majority() {
-                true => ELECTION_SPREAD,
-                false => FENCED_AFTER - ELECTION_TIMEOUT,
+            let patience = if !is_heard && self.hears_majority() {
+                ELECTION_SPREAD
+            } else {
+                FENCED_AFTER - ELECTION_TIMEOUT
             };
-            let is_now = match has_contact {
-                true => now() - heard_at < patience,
-                false => is_heard && self.has_caught_up(),
-            } && self.standing.lost_track().is_none()
-                && !self.steps_aside();
+            let is_current =
+                if has_contact { now() - heard_at < patience } else { is_heard && self.has_caught_up() };
+            let is_now = is_current && self.standing.lost_track().is_none() && !self.steps_aside();
             if is_now != has_contact {
                 has_contact = is_now;
                 self.inform_of_contact(has_contact).await;

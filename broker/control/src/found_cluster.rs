@@ -152,7 +152,9 @@ impl Founder {
             self.packet(&Handshake { from: file.me(), list: [].into(), founding: file.founding() });
         let is_known = |first: &&NodeAddress| first.port() != 0 && !members.contains(first);
         let remind = |address: &NodeAddress| {
-            let (this, address, handshake) = (Rc::clone(self), address.clone(), handshake.clone());
+            let this = Rc::clone(self);
+            let address = address.clone();
+            let handshake = handshake.clone();
             spawn(async move {
                 loop {
                     let _ =
@@ -181,12 +183,15 @@ impl Founder {
         file: &mut QuorumFile,
     ) -> Result<(), String> {
         let (heard, handshakes) = mailbox::channel(MAX_PEER_HANDSHAKES);
-        let (mut complaint, calls) = (String::new(), Calls::default());
+        let mut complaint = String::new();
+        let calls = Calls::default();
         let security = Rc::clone(&self.security);
         let _accepting = spawn(accept(listener, (file.node, heard.clone(), Rc::clone(&calls)), security));
-        let (mut said_at, mut explained_at) = (None, None);
+        let mut said_at = None;
+        let mut explained_at = None;
         // Rounds are counted instead of time, because a process that stands still hears no calls.
-        let (mut next_round, mut quiet_rounds) = (now(), 0);
+        let mut next_round = now();
+        let mut quiet_rounds = 0;
         while self.machine.borrow().founding().is_none() {
             if is_due(&mut said_at) {
                 self.say_waiting();
@@ -265,9 +270,10 @@ impl Founder {
         let list = (1..).zip(&nodes).map(|(node, _)| node).collect();
         let founding =
             founding.map(|(cluster, voters)| Founding { cluster, voters: voters.into_iter().collect() });
-        let actions = match is_founded || self.addresses() == nodes {
-            true => self.machine.borrow_mut().received(Handshake { from, list, founding }),
-            false => Err(BootstrapError::DifferentList(from.node)),
+        let actions = if is_founded || self.addresses() == nodes {
+            self.machine.borrow_mut().received(Handshake { from, list, founding })
+        } else {
+            Err(BootstrapError::DifferentList(from.node))
         };
         actions.map_err(|error| self.explain(error, from, &nodes))
     }
@@ -298,7 +304,9 @@ impl Founder {
     /// Asks a caller for the founding of its cluster. If it does not answer, it is asked after its next call.
     fn call_back(&self, call: Call, file: &QuorumFile, heard: &mailbox::Sender<Packet>) {
         let Some(address) = call.address else { return };
-        let (file, heard, security) = (file.clone(), heard.clone(), Rc::clone(&self.security));
+        let file = file.clone();
+        let heard = heard.clone();
+        let security = Rc::clone(&self.security);
         spawn(async move {
             let answer = ask_member(&address, &file, &security).await;
             if let Some(answer @ Packet::Handshake { founding: Some((cluster, _)), .. }) = answer
@@ -327,7 +335,9 @@ impl Founder {
     /// A lost handshake is sent again.
     fn send_handshake(&self, node: NodeId, handshake: &Handshake, heard: &mailbox::Sender<Packet>) {
         let Some(address) = self.nodes.get(node as usize - 1).cloned() else { return };
-        let (packet, heard, silent) = (self.packet(handshake), heard.clone(), Rc::clone(&self.silent));
+        let packet = self.packet(handshake);
+        let heard = heard.clone();
+        let silent = Rc::clone(&self.silent);
         let security = Rc::clone(&self.security);
         spawn(async move {
             match timeout(PEER_CONNECT_WITHIN, exchange(&address, &packet, &security)).await {
@@ -407,7 +417,9 @@ async fn accept(
             sleep(PEER_RETRY_AFTER).await;
             continue;
         };
-        let (heard, security, mut stream) = (heard.clone(), Rc::clone(&security), stream.into());
+        let heard = heard.clone();
+        let security = Rc::clone(&security);
+        let mut stream = stream.into();
         let calls = Rc::clone(&calls);
         spawn(async move {
             if secure_node(&mut stream, &security).await.is_err() {

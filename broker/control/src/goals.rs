@@ -46,7 +46,8 @@ impl Quorum {
 
     /// Runs for as long as the node does. After an error, the next round plans again.
     pub(crate) async fn pursue_goals(&self) {
-        let (mut balance, mut logged) = (Balance::default(), String::new());
+        let mut balance = Balance::default();
+        let mut logged = String::new();
         loop {
             sleep(MOVES_CHECKED_EVERY).await;
             let pursued = [self.empty_nodes().await, self.keep_balance(&mut balance).await];
@@ -68,7 +69,8 @@ impl Quorum {
         let leaving = Vec::from_iter(self.cluster().settings.leaving());
         for node in leaving.into_iter().filter(|_| self.may_plan()) {
             let is_drained = self.cluster().nodes.get(&node).is_some_and(|known| known.is_draining);
-            let (by, goal) = (self.cluster().settings.successor(node), settings::leaving(node));
+            let by = self.cluster().settings.successor(node);
+            let goal = settings::leaving(node);
             let is_wanted = || self.may_plan() && self.cluster().settings.has(&goal);
             match if is_drained { self.move_away(node, by, &is_wanted).await } else { Ok(0) } {
                 Ok(0) => {

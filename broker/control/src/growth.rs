@@ -47,7 +47,8 @@ impl Quorum {
     /// machines.
     fn better_voters(&self) -> Option<Voters> {
         let machine = self.machine.borrow();
-        let (voters, cluster) = (machine.voters(), self.cluster());
+        let voters = machine.voters();
+        let cluster = self.cluster();
         let has_new_disk =
             |voter: &Voter| cluster.nodes.get(&voter.node).is_some_and(|node| node.info.data != voter.data);
         if let Some(lost) = voters.iter().find(has_new_disk) {
@@ -117,7 +118,8 @@ fn towards(
 
 /// The commands that give an internal topic more replicas, or the `min.insync.replicas` for those it has.
 fn next_step(cluster: &Cluster, topic: TopicId) -> Vec<Command> {
-    let (name, wanted) = (&cluster.topics[&topic].name, internal_replicas(cluster));
+    let name = &cluster.topics[&topic].name;
+    let wanted = internal_replicas(cluster);
     let moves = placement::widen(cluster, topic, wanted);
     if !moves.is_empty() {
         tracing::info!(topic = name, replicas = wanted, "an internal topic gets more replicas");
@@ -143,7 +145,8 @@ pub(crate) fn replicas_in_settings(cluster: &Cluster, topic: TopicId) -> u32 {
 /// The command that moves `min.insync.replicas` to a majority of so many replicas. `None` if the settings
 /// were chosen for that number: a value that an operator has set stays until the number changes.
 pub(crate) fn settings_for_replicas(cluster: &Cluster, topic: TopicId, replicas: u32) -> Option<Command> {
-    let (seen, before) = (&cluster.topics[&topic].settings, replicas_in_settings(cluster, topic));
+    let seen = &cluster.topics[&topic].settings;
+    let before = replicas_in_settings(cluster, topic);
     let majority = default_min_in_sync(replicas);
     let min_insync =
         if replicas > before { seen.min_insync.max(majority) } else { seen.min_insync.min(majority) };

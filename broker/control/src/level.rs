@@ -83,7 +83,8 @@ impl Quorum {
 
     /// Raises the level now, unless it is the newest one.
     pub(crate) async fn raise_level_now(&self) -> Result<(), Obstacle> {
-        let (before, until) = (self.cluster().level, now() + DECIDED_WITHIN);
+        let before = self.cluster().level;
+        let until = now() + DECIDED_WITHIN;
         let result = loop {
             self.next_level.set_asked(true);
             match self.next_level_if_free() {

@@ -24,7 +24,8 @@ pub struct Entry {
 
 /// A batch with an entry for each of these encoded commands.
 pub fn batch_of<'a>(commands: impl IntoIterator<Item = &'a [u8]>) -> Bytes {
-    let (mut builder, now_ms) = (BatchBuilder::new(usize::MAX), wall_clock_ms());
+    let mut builder = BatchBuilder::new(usize::MAX);
+    let now_ms = wall_clock_ms();
     for command in commands {
         builder.push(now_ms, None, Some(command), []).expect("a builder without a limit takes it");
     }
@@ -51,7 +52,8 @@ pub fn entries(batch: &[u8]) -> Vec<Entry> {
 /// stop the heartbeats.
 pub async fn entries_aside(batch: &Bytes) -> Vec<Entry> {
     static DECODER: Workers = Workers::new("metadata", 1);
-    let (is_long, copy) = (batch.len() > LONG_METADATA_BATCH_BYTES, batch.clone());
+    let is_long = batch.len() > LONG_METADATA_BATCH_BYTES;
+    let copy = batch.clone();
     let decoded = if is_long { DECODER.run(move || entries(&copy)).await.ok() } else { None };
     decoded.unwrap_or_else(|| entries(batch))
 }

@@ -126,7 +126,8 @@ impl Quorum {
     /// The leader gives partitions back to their preferred leaders when those are in sync again. Otherwise a
     /// node that was away would lead nothing. Avoided nodes lose the partitions that another can lead.
     pub(crate) async fn balance_regularly(&self) {
-        let (mut balanced_at, mut full) = (now(), Vec::new());
+        let mut balanced_at = now();
+        let mut full = Vec::new();
         loop {
             sleep(MOVES_CHECKED_EVERY).await;
             let were_full = std::mem::replace(&mut full, self.full_nodes());

@@ -77,9 +77,10 @@ impl Standing {
 
     pub fn note_disk(&self, shard: u32, is_full: bool) {
         let mut full = self.full_shards.borrow_mut();
-        match is_full {
-            true => full.insert(shard),
-            false => full.remove(&shard),
+        if is_full {
+            full.insert(shard)
+        } else {
+            full.remove(&shard)
         };
     }
 }
@@ -102,9 +103,14 @@ pub struct Members {
 
 impl Members {
     pub fn new(accepted: BTreeMap<DataId, Start>) -> Members {
-        let (hear_leader, fencing, is_changing_voters, reassigned) = Default::default();
-        let (accepted, leads_since) = (RefCell::new(accepted), Cell::new((0, now())));
-        Members { accepted, hear_leader, leads_since, fencing, is_changing_voters, reassigned }
+        Members {
+            accepted: RefCell::new(accepted),
+            hear_leader: RefCell::default(),
+            leads_since: Cell::new((0, now())),
+            fencing: RefCell::default(),
+            is_changing_voters: Cell::new(false),
+            reassigned: RefCell::default(),
+        }
     }
 
     pub fn accepted_start(&self, data: DataId) -> Option<Start> {

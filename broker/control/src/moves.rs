@@ -212,7 +212,8 @@ fn plan_emptying(cluster: &Cluster, node: NodeId, usage: &Usage) -> Result<Vec<M
 /// If none of them can be copied.
 fn replicas_left(cluster: &Cluster, node: NodeId) -> Result<u32, OperationError> {
     let mut left = cluster.partitions.iter().filter(|(_, known)| known.replicas.contains(&node));
-    let (count, all_are_lost) = (left.clone().count(), left.clone().all(|(_, known)| known.leader.is_none()));
+    let count = left.clone().count();
+    let all_are_lost = left.clone().all(|(_, known)| known.leader.is_none());
     match left.next().filter(|_| all_are_lost).map(|(id, _)| name_of(cluster, *id)) {
         Some((topic, partition)) => Err(OperationError::NoLeader { topic, partition }),
         None => Ok(count as u32),

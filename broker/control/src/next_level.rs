@@ -98,7 +98,8 @@ impl NextLevel {
 
     /// Whether this node and all connected ones have stored the newest decision.
     pub fn all_have_stored_the_hold(&self) -> bool {
-        let (hold, others) = (self.hold.get(), self.others.borrow());
+        let hold = self.hold.get();
+        let others = self.others.borrow();
         let mut connected =
             others.values().filter(|(session, _)| session.upgrade().is_some_and(|it| !it.has_ended()));
         self.stored_hold.get() == hold && connected.all(|(_, said)| said.hold == hold)

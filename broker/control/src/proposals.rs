@@ -211,7 +211,8 @@ impl Quorum {
     /// long: another voter may have some.
     pub(crate) async fn append_proposals(&self) {
         loop {
-            let (arrived, room) = (self.proposals.arrived(), self.parts.store.room());
+            let arrived = self.proposals.arrived();
+            let room = self.parts.store.room();
             match self.append_next() {
                 Ok(()) if self.proposals.none_waits() => arrived.await,
                 Ok(()) => yield_now().await,
@@ -269,7 +270,8 @@ impl Quorum {
     /// New voters are a batch of their own: the next change of them is valid only with these. So is a new
     /// level.
     fn take_valid(&self) -> Vec<Proposal> {
-        let (mut taken, mut bytes) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut bytes = 0;
         let is_alone =
             |proposal: &Proposal| matches!(proposal.command, Command::Voters(_) | Command::SetLevel(_));
         while bytes < METADATA_BATCH_BYTES && !taken.last().is_some_and(is_alone) {

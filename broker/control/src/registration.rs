@@ -60,11 +60,13 @@ impl Quorum {
                 return false;
             }
             self.remember(None).await;
-            let (info, damaged) = (self.parts.info.clone(), self.parts.damaged.clone());
+            let info = self.parts.info.clone();
+            let damaged = self.parts.damaged.clone();
             let register = Command::Register { node, info, stopped_in_order, damaged };
-            let decision = match self.is_number_of_leader() {
-                true => Decision::Refused(Refusal::NodeIdTaken),
-                false => self.propose(register).await,
+            let decision = if self.is_number_of_leader() {
+                Decision::Refused(Refusal::NodeIdTaken)
+            } else {
+                self.propose(register).await
             };
             match decision {
                 Decision::Applied(offset) => self.applied(offset).await,
@@ -191,7 +193,8 @@ impl Quorum {
 
     /// Notes in the data directory that this start asks the cluster to accept it, or what was decided.
     async fn remember(&self, decided: Option<bool>) {
-        let (data_dir, present) = (&self.parts.data_dir, Start::of(&self.parts.info));
+        let data_dir = &self.parts.data_dir;
+        let present = Start::of(&self.parts.info);
         loop {
             let mut file = self.starts.borrow().clone();
             let stored = match decided {

@@ -27,7 +27,8 @@ impl Quorum {
             }
             if let Some(spare) = minimum.spare_for_racks(storing()).filter(|spare| (*spare as u32) < least.0)
             {
-                let (name, racks) = (&cluster.topics[&id.topic].name, minimum.racks());
+                let name = &cluster.topics[&id.topic].name;
+                let racks = minimum.racks();
                 least = (
                     spare as u32,
                     format!(
@@ -45,7 +46,8 @@ impl Quorum {
     /// those count that it knows to run.
     #[boxed]
     pub async fn is_replaceable(&self) -> bool {
-        let (me, mut is_needed) = (self.me().node, false);
+        let me = self.me().node;
+        let mut is_needed = false;
         let health = &self.parts.replicas.health;
         let runs = |node: &NodeId| {
             *node != me && (self.hears(*node) || health.is_reporting(*node)) && !health.is_down(*node)
@@ -59,8 +61,8 @@ impl Quorum {
 }
 
 fn of_voters(cluster: &Cluster) -> Survival {
-    let (all, running) =
-        (cluster.voters.len(), cluster.voters.iter().filter(|voter| cluster.is_active(voter.node)).count());
+    let all = cluster.voters.len();
+    let running = cluster.voters.iter().filter(|voter| cluster.is_active(voter.node)).count();
     let limit = match all {
         _ if running < all => format!("{running} of {all} voters run"),
         1 => "there is one voter; three nodes get three".to_owned(),
@@ -72,7 +74,8 @@ fn of_voters(cluster: &Cluster) -> Survival {
 
 /// Describes the partition that limits the survival. `storing` counts the in-sync replicas that have space.
 fn about(cluster: &Cluster, id: PartitionId, partition: &Partition, storing: usize) -> String {
-    let (name, needed) = (&cluster.topics[&id.topic].name, cluster.settings(id).min_insync);
+    let name = &cluster.topics[&id.topic].name;
+    let needed = cluster.settings(id).min_insync;
     let all = partition.replicas.len();
     if storing < all {
         let space = if storing < partition.isr.len() { " and with space" } else { "" };
@@ -81,9 +84,10 @@ fn about(cluster: &Cluster, id: PartitionId, partition: &Partition, storing: usi
             id.index
         );
     }
-    let advice = match all < cluster.nodes.len() {
-        true => "`ringlog cluster reassign` adds replicas",
-        false => "that is its min.insync.replicas",
+    let advice = if all < cluster.nodes.len() {
+        "`ringlog cluster reassign` adds replicas"
+    } else {
+        "that is its min.insync.replicas"
     };
     format!(
         "topic `{name}` has {all} replica{}, and needs {needed} in sync; {advice}",

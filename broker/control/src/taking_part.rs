@@ -27,7 +27,8 @@ impl Quorum {
         }
         assert!(self.standing.is_registered(), "only an accepted start asks to lead");
         // A node whose disk hangs cannot apply its own fence.
-        let (mut has_fenced_itself, mut was_active) = (false, false);
+        let mut has_fenced_itself = false;
+        let mut was_active = false;
         while !self.standing.is_retired() {
             if !self.is_current() {
                 return self.replaced("it was removed, or another process has its number");
@@ -49,7 +50,8 @@ impl Quorum {
 
     /// Proposes what the cluster does not know about this node. Returns whether it takes part.
     async fn report_state(&self, was_active: bool) -> bool {
-        let (node, generation) = (self.me().node, self.parts.info.generation);
+        let node = self.me().node;
+        let generation = self.parts.info.generation;
         let known = self.cluster().nodes.get(&node).map(|node| (node.is_fenced, node.is_disk_full));
         // A node that cannot create a replica has no room for its records either.
         let lacks_replica = !self.not_created.borrow().is_empty();

@@ -76,7 +76,9 @@ impl Cluster {
         &self,
         partitions: impl Iterator<Item = (PartitionId, &'a Partition)>,
     ) -> Cluster {
-        let (level, nodes, last_topic_id) = (self.level, self.nodes.clone(), self.last_topic_id);
+        let level = self.level;
+        let nodes = self.nodes.clone();
+        let last_topic_id = self.last_topic_id;
         let mut copy = Cluster { level, nodes, last_topic_id, ..Cluster::default() };
         for (id, partition) in partitions {
             copy.topics.entry(id.topic).or_insert_with(|| self.topics[&id.topic].clone());

@@ -23,9 +23,10 @@ impl Cluster {
         for topic in group.queues.keys() {
             changes.extend(self.add_logs(*topic, Logs::WithState)?);
         }
-        match **group == Group::default() {
-            true => self.groups.remove(name),
-            false => self.groups.insert(Arc::clone(name), Arc::clone(group)),
+        if **group == Group::default() {
+            self.groups.remove(name)
+        } else {
+            self.groups.insert(Arc::clone(name), Arc::clone(group))
         };
         Ok(changes)
     }

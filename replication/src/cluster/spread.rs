@@ -115,7 +115,8 @@ impl Cluster {
     pub fn is_crowded(&self, replicas: &[NodeId]) -> bool {
         replicas.iter().any(|node| {
             let others = Vec::from_iter(replicas.iter().copied().filter(|other| other != node));
-            let (own, mut free) = (self.shared_with(*node, &others), self.nodes.iter());
+            let own = self.shared_with(*node, &others);
+            let mut free = self.nodes.iter();
             own > (0, 0)
                 && free.any(|(free, known)| {
                     !known.is_draining

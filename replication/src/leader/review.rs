@@ -98,7 +98,8 @@ pub fn remove_stalled_from_logs(
 fn next_members(logs: &[&mut Leader], now_ms: u64, is_silent: impl Fn(u32) -> bool) -> Option<Vec<Member>> {
     let first = &*logs[0];
     let changes = |member: &Member| {
-        let (is_member, is_silent) = (first.is_member(member.node), is_silent(member.node));
+        let is_member = first.is_member(member.node);
+        let is_silent = is_silent(member.node);
         let mut wishes = logs.iter().map(|log| {
             // A log can still have the reports of an earlier start, which may have lost its disk since.
             let is_meant =

@@ -51,7 +51,8 @@ impl AddressBook {
 
     /// The addresses at which a node may be, the most probable one first.
     pub fn find(&self, node: NodeId) -> Vec<NodeAddress> {
-        let (introduced, registered) = (self.introduced.borrow(), self.registered.borrow());
+        let introduced = self.introduced.borrow();
+        let registered = self.registered.borrow();
         let named = self.named.borrow();
         let known = [&self.first, &*introduced, &*registered, &*named];
         let mut found: Vec<NodeAddress> = Vec::new();

@@ -16,7 +16,8 @@ use super::turn::Turn;
 
 /// The backlog of a reader in a partition that this node leads.
 pub async fn measure(partition: &Partition, Reader { offset, known, .. }: Reader) -> Backlog {
-    let (next, high_watermark) = (offset.max(partition.start_offset()), partition.high_watermark());
+    let next = offset.max(partition.start_offset());
+    let high_watermark = partition.high_watermark();
     if next >= high_watermark {
         return Backlog { next, end: next, high_watermark, oldest_ms: None };
     }
@@ -56,7 +57,8 @@ impl Replicas {
     }
 
     async fn backlogs_here(self: &Rc<Self>, readers: Vec<Reader>) -> Vec<Option<Backlog>> {
-        let (mut all, mut turn) = (Vec::new(), Turn::default());
+        let mut all = Vec::new();
+        let mut turn = Turn::default();
         for reader in readers.into_iter().take(MAX_BACKLOGS) {
             all.push(match self.led(stored_id(reader.partition)) {
                 Some(partition) if self.knows_the_end(&partition) => Some(measure(&partition, reader).await),

@@ -39,7 +39,9 @@ pub async fn dial(replicas: Rc<Replicas>) {
 /// Connects to a node, and again after each failure, as long as the session is wanted. The node may have
 /// moved, so all its addresses are tried in turn. The first one is that at which it was reached last.
 async fn keep_connected(replicas: Rc<Replicas>, to: (NodeId, u32)) {
-    let (mut last, mut turn, mut complaint) = (None, 0, Complaint::default());
+    let mut last = None;
+    let mut turn = 0;
+    let mut complaint = Complaint::default();
     while replicas.wanted_sessions().contains(&to) {
         let mut known = replicas.addresses().find(to.0);
         if let Some(at) = known.iter().position(|address| Some(address) == last.as_ref()) {
@@ -137,7 +139,8 @@ async fn connect(
             stream.send(vec![hello(VERSION).into()]).await?;
             return match read_first(&stream).await? {
                 Packet::Welcome { from } => {
-                    let (history, newest) = (History::silent(), levels::FIRST);
+                    let history = History::silent();
+                    let newest = levels::FIRST;
                     Ok((stream, Session::new(OtherNode { voter: from, history, newest, address: None })))
                 }
                 Packet::Refused { reason } => Err(Failure::Denied(Denial { is_final: false, reason })),
@@ -186,7 +189,8 @@ pub async fn accept(replicas: Rc<Replicas>, stream: Stream, other: OtherNode) {
 /// its address, gets one that it understands.
 pub fn answer_to(other: &OtherNode, me: Voter, history: &History, denial: Option<Denial>) -> Opening {
     if other.address.is_some() {
-        let (newest, history) = (levels::newest(), history.clone());
+        let newest = levels::newest();
+        let history = history.clone();
         return Opening::Reception(Reception { newest, from: me, history, denial });
     }
     Opening::Packet(match denial {
@@ -199,11 +203,13 @@ async fn serve(replicas: &Rc<Replicas>, session: &Rc<Session>, stream: Stream) {
     replicas.note_start(session);
     let mut reader = PacketReader::new(stream.clone());
     let sending = {
-        let (session, stream) = (Rc::clone(session), stream.clone());
+        let session = Rc::clone(session);
+        let stream = stream.clone();
         spawn(async move { session.transmit(stream).await })
     };
     let beating = {
-        let (session, replicas) = (Rc::clone(session), Rc::clone(replicas));
+        let session = Rc::clone(session);
+        let replicas = Rc::clone(replicas);
         spawn(async move {
             let symptoms = || replicas.symptoms_for(session.peer.node);
             session.beat(|| replicas.quorum_leader(), || replicas.readiness(), symptoms).await;

@@ -108,7 +108,8 @@ impl Replicas {
             return;
         }
         replica.is_shortening.set(true);
-        let (this, replica) = (Rc::clone(self), Rc::clone(replica));
+        let this = Rc::clone(self);
+        let replica = Rc::clone(replica);
         spawn(async move {
             let is_kept = this.keep_aside(&replica, from).await.is_ok();
             this.diverged.borrow_mut().insert(id, is_kept);

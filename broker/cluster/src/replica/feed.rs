@@ -135,7 +135,8 @@ fn send(
     mut slot: Option<Slot>,
 ) {
     let id = partition.id();
-    let (high_watermark, start) = (partition.high_watermark(), partition.disk_start());
+    let high_watermark = partition.high_watermark();
+    let start = partition.disk_start();
     let is_awaited = {
         let mut cursors = session.cursors.borrow_mut();
         let Some(cursor) = cursors.get_mut(&id).filter(|cursor| cursor.attachment == attachment) else {

@@ -129,7 +129,8 @@ impl Replicas {
     fn shorten(self: &Rc<Self>, replica: &Rc<Replica>, next: Next, from: Offset, vouched: Option<Epoch>) {
         replica.is_shortening.set(true);
         let is_replaced = matches!(&*replica.role.borrow(), Role::Follows(follows) if follows.is_replaced);
-        let (this, replica) = (Rc::clone(self), Rc::clone(replica));
+        let this = Rc::clone(self);
+        let replica = Rc::clone(replica);
         spawn(async move {
             if let Err(error) = this.before_cut(&replica, from, vouched).await {
                 replica.detach(now() + DISK_RETRY_AFTER);
@@ -167,7 +168,8 @@ impl Replicas {
     /// Before that, the cluster must know that this replica lacks records. Otherwise it could be elected.
     fn rebuild(self: &Rc<Self>, replica: &Rc<Replica>) {
         replica.is_shortening.set(true);
-        let (this, replica) = (Rc::clone(self), Rc::clone(replica));
+        let this = Rc::clone(self);
+        let replica = Rc::clone(replica);
         spawn(async move {
             let is_metadata = replica.partition.id() == METADATA_PARTITION;
             if !is_metadata && !this.report_damage(&replica).await {
@@ -179,7 +181,8 @@ impl Replicas {
             if let Role::Follows(follows) = &mut *replica.role.borrow_mut()
                 && done.is_ok()
             {
-                let (me, epoch) = (this.identity.me.node, follows.follower.leader_epoch());
+                let me = this.identity.me.node;
+                let epoch = follows.follower.leader_epoch();
                 let level = this.level_of(replica.partition.id());
                 follows.follower = Follower::new(me, epoch, level, replica.partition.high_watermark());
             }
@@ -191,7 +194,8 @@ impl Replicas {
 
     /// Takes this replica out of the in-sync set. Returns false if the cluster has not confirmed that.
     async fn report_damage(&self, replica: &Replica) -> bool {
-        let (node, generation) = (self.identity.me.node, self.identity.generation);
+        let node = self.identity.me.node;
+        let generation = self.identity.generation;
         let partition = cluster_id(replica.partition.id());
         let damaged = Command::ReplicaDamaged { partition, node, generation };
         matches!(self.proposals.propose(damaged).await, Decision::Applied(_))
@@ -203,7 +207,8 @@ impl Replicas {
         if !self.gives_up(&replica.partition) || replica.is_shortening.replace(true) {
             return;
         }
-        let (this, replica) = (Rc::clone(self), Rc::clone(replica));
+        let this = Rc::clone(self);
+        let replica = Rc::clone(replica);
         spawn(async move {
             this.report_damage(&replica).await;
             replica.is_shortening.set(false);
@@ -282,10 +287,11 @@ impl Replicas {
         if let Role::Follows(follows) = &mut *replica.role.borrow_mut() {
             // The high watermark of an earlier attachment may be an old one.
             is_attached = follows.follower.attachment() == Some(attachment);
-            match is_awaited {
-                true => self.report(replica, follows),
+            if is_awaited {
+                self.report(replica, follows);
+            } else {
                 // The report follows after the commit.
-                false => self.take_watermark(replica, follows),
+                self.take_watermark(replica, follows);
             }
         }
         if !is_attached {

@@ -28,7 +28,9 @@ impl Replicas {
     /// or unknown.
     pub(super) fn check_history(self: &Rc<Self>, replica: &Rc<Replica>, session: &Rc<Session>) {
         replica.is_shortening.set(true);
-        let (this, replica, session) = (Rc::clone(self), Rc::clone(replica), Rc::clone(session));
+        let this = Rc::clone(self);
+        let replica = Rc::clone(replica);
+        let session = Rc::clone(session);
         spawn(async move {
             let last = replica.partition.high_watermark() - 1;
             let is_same = match checksum(&replica.partition, last).await {

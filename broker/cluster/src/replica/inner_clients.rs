@@ -39,7 +39,8 @@ pub fn opening_for(caller: &Caller) -> Opening {
         Proof::Gateway => GATEWAY,
         Proof::Login(mechanism) => mechanism.name(),
     };
-    let (proof, address) = (proof.to_owned(), caller.address.to_string());
+    let proof = proof.to_owned();
+    let address = caller.address.to_string();
     let client = InnerClient { user, groups, has_unknown_groups, proof, address, has_tls: caller.has_tls };
     Opening::InnerClient(client)
 }

@@ -236,7 +236,8 @@ impl Replicas {
     /// Decides where the follower continues, and begins to send.
     fn compare_logs(&self, replica: &Rc<Replica>, leads: &mut Leads, request: &AttachRequest) -> Answer {
         let AttachRequest { session, attachment, leader_epoch, log } = request;
-        let (id, before) = (replica.partition.id(), leads.leader.watermarks());
+        let id = replica.partition.id();
+        let before = leads.leader.watermarks();
         let Voter { node, data } = session.peer;
         if id == METADATA_PARTITION {
             // Every node has this log, also before it is registered.
@@ -246,7 +247,8 @@ impl Replicas {
             // The starts of a new disk are counted from 1 again.
             leads.leader.forget(node, self.now_ms());
         }
-        let (attachment, leader_epoch) = (*attachment, *leader_epoch);
+        let attachment = *attachment;
+        let leader_epoch = *leader_epoch;
         let attach = Attach { node, attachment, leader_epoch, log: log.as_log() };
         let answer = leads.leader.attach(&attach, &replica.log_state().as_log(), self.now_ms());
         if let Answer::From(next) = answer {

@@ -30,7 +30,8 @@ impl Replicas {
     /// which one has not answered in time, or before this node has stopped to lead.
     #[boxed]
     pub async fn confirm_starts(self: &Rc<Self>, logs: Vec<Rc<Partition>>) -> BTreeSet<PartitionId> {
-        let (until, mut confirmed) = (now() + START_CONFIRMED_WITHIN, BTreeSet::new());
+        let until = now() + START_CONFIRMED_WITHIN;
+        let mut confirmed = BTreeSet::new();
         loop {
             let asked = self.send_starts(&logs, &confirmed).into_iter().map(async |(session, sent)| {
                 // Version 0.2 answers no probe.

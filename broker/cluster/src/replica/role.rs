@@ -168,7 +168,8 @@ impl Replica {
 
     /// The state of the log, for a comparison with another replica.
     pub fn log_state(&self) -> LogState {
-        let (start, ends) = (self.partition.disk_start(), self.ends());
+        let start = self.partition.disk_start();
+        let ends = self.ends();
         let high_watermark = self.partition.high_watermark();
         LogState { start, high_watermark, ends, epochs: history(&self.partition, start, ends.log_end) }
     }

@@ -132,7 +132,8 @@ impl Replicas {
         if !self.is_member() {
             return;
         }
-        let (cluster, id) = (self.cluster.borrow(), cluster_id(log));
+        let cluster = self.cluster.borrow();
+        let id = cluster_id(log);
         // The topic may have been deleted since.
         let Some(known) = cluster.partitions.get(&id) else { return };
         let level = self.level_of(log);
@@ -168,7 +169,8 @@ impl Replicas {
                 self.lead(&replica, leadership);
             }
             Some(leader) => {
-                let (epoch, unclean_epoch) = (known.leader_epoch, known.unclean_epoch);
+                let epoch = known.leader_epoch;
+                let unclean_epoch = known.unclean_epoch;
                 drop(cluster);
                 self.follow(&replica, leader, (epoch, unclean_epoch), level);
             }
@@ -244,7 +246,8 @@ impl Replicas {
     /// A further log takes the in-sync set from the log of records, with a proposal that is open. `None` if
     /// that log has no leader.
     fn new_leader(&self, replica: &Replica, leadership: Leadership) -> Option<Leader> {
-        let (id, log) = (replica.partition.id(), replica.log_state());
+        let id = replica.partition.id();
+        let log = replica.log_state();
         if id.is_records() {
             return Some(Leader::new(leadership, &log.as_log(), self.now_ms()));
         }

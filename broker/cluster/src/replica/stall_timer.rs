@@ -36,7 +36,8 @@ impl Replicas {
 
     /// Returns in how many milliseconds the next follower can have stalled.
     async fn check_timed(self: &Rc<Self>) -> u64 {
-        let (mut turn, mut next_ms) = (Turn::default(), self.stalls.least_ms);
+        let mut turn = Turn::default();
+        let mut next_ms = self.stalls.least_ms;
         for replica in self.stalls.timed.take() {
             turn.step().await;
             let was_timed = replica.is_timed.replace(false);

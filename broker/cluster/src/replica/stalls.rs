@@ -29,8 +29,13 @@ pub(super) struct Stalls {
 
 impl Stalls {
     pub(super) fn new(least: Duration) -> Stalls {
-        let (usual, logged_ms, timed, arrived) = Default::default();
-        Stalls { least_ms: least.as_millis() as u64, usual, logged_ms, timed, arrived }
+        Stalls {
+            least_ms: least.as_millis() as u64,
+            usual: RefCell::default(),
+            logged_ms: RefCell::default(),
+            timed: RefCell::default(),
+            arrived: Notify::new(),
+        }
     }
 
     /// Measures the delay of a follower. Call this before the leader handles its report.

@@ -94,7 +94,8 @@ impl Controller {
             Err(error) => return vec![Err(error); requests.len()],
         };
         let mut room = Room::of(&self.metadata.borrow());
-        let (mut valid, mut checked) = (Vec::new(), Vec::new());
+        let mut valid = Vec::new();
+        let mut checked = Vec::new();
         for request in requests {
             let topic = room.take(request).map(Arc::new);
             valid.extend(topic.iter().map(|topic| (Arc::clone(topic), Arc::new(HostedTopic::of(topic)))));
@@ -237,7 +238,8 @@ impl Controller {
 
     /// Adds topics to the cluster's file.
     async fn publish_in_cluster(&self, topics: impl Iterator<Item = &Topic>) -> Result<(), StoreFailure> {
-        let (mut cluster, hosted) = (self.metadata.borrow().cluster.clone(), self.hosted_topics());
+        let mut cluster = self.metadata.borrow().cluster.clone();
+        let hosted = self.hosted_topics();
         for topic in topics {
             assert!(hosted.contains(&topic.id), "a topic is in `hosted` before it is published");
             cluster.topics.push(topic.clone());
@@ -300,7 +302,8 @@ impl Controller {
             Ok(turn) => turn,
             Err(error) => return vec![Err(error); wanted.len()],
         };
-        let (mut grown, mut checked) = (Vec::new(), Vec::new());
+        let mut grown = Vec::new();
+        let mut checked = Vec::new();
         let mut taken = logs_of(&self.metadata.borrow());
         for Growth { name, partitions, .. } in wanted {
             let check = || {

@@ -133,7 +133,8 @@ impl Controller {
             removed.iter().map(|left| left.id).filter(|id| !self.is_published(*id)).collect();
         let folder = &self.data_dir;
         let done = at_once(removed, |left| {
-            let (folder, whole) = (folder.clone(), of_topics.contains(&left.id));
+            let folder = folder.clone();
+            let whole = of_topics.contains(&left.id);
             async move {
                 match whole {
                     true => remove_topic(&folder, &left.name, left.id).await,

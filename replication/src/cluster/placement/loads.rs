@@ -150,7 +150,8 @@ impl<'a> Loads<'a> {
         is_to_lead: bool,
         present: Option<NodeId>,
     ) -> Result<NodeId, PlacementError> {
-        let (known, settings) = (&self.cluster.nodes, self.settings(partition));
+        let known = &self.cluster.nodes;
+        let settings = self.settings(partition);
         let needs_racks = min_racks(settings) > 1;
         let may_take = |node: NodeId| {
             (!is_to_lead || may_lead(&known[&node]))
@@ -193,7 +194,8 @@ impl<'a> Loads<'a> {
     /// Orders the followers of a new partition, so that no node takes over all partitions of one that fails.
     pub fn order_followers(&mut self, partition: PartitionId, replicas: &mut [NodeId]) {
         let Some((&mut first, followers @ [_, ..])) = replicas.split_first_mut() else { return };
-        let (settings, taken) = (self.settings(partition), &self.of[&first].successors);
+        let settings = self.settings(partition);
+        let taken = &self.of[&first].successors;
         sort_nodes(followers, |node| {
             let known = &self.cluster.nodes[&node];
             (!may_lead(known), is_full(known), self.cluster.is_far(settings, node), taken.get(&node))
@@ -204,7 +206,8 @@ impl<'a> Loads<'a> {
     /// Moves the first replica for which another node is better. False: there is none.
     pub fn move_one(&mut self, partition: PartitionId, replicas: &mut Vec<NodeId>) -> bool {
         (0..replicas.len()).any(|position| {
-            let (node, leads) = (replicas[position], position == 0);
+            let node = replicas[position];
+            let leads = position == 0;
             // A node that does not run or is full keeps its replicas, because that may end soon.
             if !self.of.contains_key(&node) {
                 return false;

@@ -68,7 +68,8 @@ pub fn place_from(
     let usage = Usage::default();
     let mut loads = Loads::of(cluster, all_of(cluster), |_| true, &usage).for_new(settings, partitions);
     let place_one = |step| {
-        let (partition, mut chosen) = (PartitionId { index: first.index + step, ..first }, Vec::new());
+        let partition = PartitionId { index: first.index + step, ..first };
+        let mut chosen = Vec::new();
         while chosen.len() < replicas.max(1) {
             chosen.push(loads.take_best(partition, &chosen, chosen.is_empty(), None)?);
         }

@@ -132,7 +132,8 @@ impl<'a> Scales<'a> {
     ) -> Scales<'a> {
         let knows_all = nodes.clone().all(|node| usage.disks.contains_key(&node));
         let scale = |node: NodeId| {
-            let (disk, shards) = (usage.disks.get(&node), i64::from(cluster.nodes[&node].info.shards));
+            let disk = usage.disks.get(&node);
+            let shards = i64::from(cluster.nodes[&node].info.shards);
             let size = disk.filter(|_| knows_all).map_or(1, |disk| bounded(disk.size));
             let room = |disk: &Disk| {
                 bounded(disk.size) / 100 * cluster.settings.disk_percent() as i64 - bounded(disk.used)
@@ -159,7 +160,8 @@ impl<'a> Scales<'a> {
             let sum = |of: fn(&Scale) -> &Amounts| {
                 self.of.values().map(|one| i128::from(of(one)[at])).sum::<i128>()
             };
-            let (total, parts) = (sum(|one| &one.amounts), sum(|one| &one.fair));
+            let total = sum(|one| &one.amounts);
+            let parts = sum(|one| &one.fair);
             self.of
                 .values_mut()
                 .for_each(|one| one.fair[at] = (total * i128::from(one.fair[at]) / parts).max(1) as i64);
@@ -207,7 +209,8 @@ impl<'a> Scales<'a> {
         if self.usage.weights.is_empty() {
             return;
         }
-        let (amounts, lacking) = (self.amounts(partition, leads), self.lacking(node, partition));
+        let amounts = self.amounts(partition, leads);
+        let lacking = self.lacking(node, partition);
         let scale = self.of.get_mut(&node).expect("it can take replicas");
         (0..3).for_each(|at| scale.amounts[at] = scale.amounts[at].saturating_add(change * amounts[at]));
         if let Some(room) = scale.room.as_mut() {
@@ -220,7 +223,8 @@ impl<'a> Scales<'a> {
         if self.usage.bands == [None; 3] {
             return 0;
         }
-        let (scale, added) = (&self.of[&node], self.amounts(partition, leads));
+        let scale = &self.of[&node];
+        let added = self.amounts(partition, leads);
         let rise = |(at, band): (usize, &Option<i64>)| {
             let excess = |amount| {
                 band.map_or(0, |band| i128::from((share(amount, scale.fair[at]) - band).max(0)).pow(2))
