@@ -20,7 +20,7 @@ const DEMANDED: &[&str] = &[
 
 /// `RINGLOG_SEEDS=from..to` selects other seeds.
 fn seeds() -> std::ops::Range<u64> {
-    let Ok(given) = std::env::var("RINGLOG_SEEDS") else { return 1..400 };
+    let Ok(given) = std::env::var("RINGLOG_SEEDS") else { return 1..ringlog_depth::pick(100, 400) };
     let (from, to) = given.split_once("..").expect("RINGLOG_SEEDS is a range like 100..200");
     from.parse().expect("a number")..to.parse().expect("a number")
 }
@@ -33,5 +33,8 @@ fn each_record_is_done_once_or_counted() {
         assert!(result.is_ok(), "to repeat it: RINGLOG_SEEDS={seed}..{}", seed + 1);
     }
     let missed = Vec::from_iter(DEMANDED.iter().filter(|state| !seen.contains_key(**state)));
-    assert!(missed.is_empty() || seeds().count() == 1, "never reached: {missed:?}");
+    assert!(
+        missed.is_empty() || seeds().count() == 1 || !ringlog_depth::is_full(),
+        "never reached: {missed:?}"
+    );
 }

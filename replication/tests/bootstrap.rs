@@ -162,8 +162,8 @@ fn play() {
 
 #[test]
 fn a_list_of_empty_nodes_becomes_one_cluster() {
-    let seeds =
-        std::env::var("RINGLOG_BOOTSTRAP_SEEDS").map_or(SEEDS, |text| text.parse().expect("a number"));
+    let seeds = std::env::var("RINGLOG_BOOTSTRAP_SEEDS")
+        .map_or(ringlog_depth::pick(SEEDS / 5, SEEDS), |text| text.parse().expect("a number"));
     let mut reached = BTreeSet::new();
     for seed in 1..=seeds {
         println!("seed {seed}");
@@ -171,7 +171,10 @@ fn a_list_of_empty_nodes_becomes_one_cluster() {
         simulation.run(async { play() });
         reached.extend(simulation.reached().into_keys());
     }
-    assert!(reached.contains("joined without a vote"), "only {reached:?} were reached");
+    assert!(
+        reached.contains("joined without a vote") || !ringlog_depth::is_full(),
+        "only {reached:?} were reached"
+    );
 }
 
 /// A mutant that these runs must find.

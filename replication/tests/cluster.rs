@@ -371,13 +371,15 @@ fn no_command_loses_what_is_committed() {
         return Simulation::new(seed).run(async { play(true) });
     }
     let mut reached = BTreeSet::new();
-    for seed in 1..=number("RINGLOG_CLUSTER_SEEDS").unwrap_or(SEEDS) {
+    for seed in 1..=number("RINGLOG_CLUSTER_SEEDS").unwrap_or(ringlog_depth::pick(SEEDS / 5, SEEDS)) {
         println!("RINGLOG_CLUSTER_SEED={seed}");
         let simulation = Simulation::new(seed);
         simulation.run(async { play(false) });
         reached.extend(simulation.reached().into_keys());
     }
-    assert!(RARE.iter().all(|mark| reached.contains(mark)), "of {RARE:?} only {reached:?} were reached");
+    if ringlog_depth::is_full() {
+        assert!(RARE.iter().all(|mark| reached.contains(mark)), "of {RARE:?} only {reached:?} were reached");
+    }
 }
 
 /// Each of these mutants must be found.

@@ -7,9 +7,6 @@ use std::time::Instant;
 
 use explorer::{Seen, walk};
 
-/// The seeds of an ordinary run. `RINGLOG_SEEDS=from..to` selects others. With a single seed, every event is
-/// printed.
-const SEEDS: std::ops::Range<u64> = 1..400;
 const STORMS: usize = 4;
 /// States that the runs must reach. Otherwise they do not test them.
 const DEMANDED: &[&str] = &[
@@ -32,8 +29,9 @@ const DEMANDED: &[&str] = &[
 /// States that only a faulty node could cause. The receiver refuses such messages, and nothing is lost.
 const NEVER: &[&str] = &["report that cannot be", "batch after a gap", "batch of a wrong epoch"];
 
+/// `RINGLOG_SEEDS=from..to` selects other seeds. With a single seed, every event is printed.
 fn seeds() -> std::ops::Range<u64> {
-    let Ok(given) = std::env::var("RINGLOG_SEEDS") else { return SEEDS };
+    let Ok(given) = std::env::var("RINGLOG_SEEDS") else { return 1..ringlog_depth::pick(80, 400) };
     let (from, to) = given.split_once("..").expect("RINGLOG_SEEDS is a range like 100..200");
     from.parse().expect("a number")..to.parse().expect("a number")
 }
@@ -63,6 +61,6 @@ fn explore(logs: usize) {
     let wrong = NEVER.iter().filter(|mark| seen.marks.contains_key(**mark)).collect::<Vec<_>>();
     assert!(wrong.is_empty(), "refused: {wrong:?}");
     let missed = DEMANDED.iter().filter(|mark| !seen.marks.contains_key(**mark)).collect::<Vec<_>>();
-    assert!(missed.is_empty() || is_verbose, "never reached: {missed:?}");
+    assert!(missed.is_empty() || is_verbose || !ringlog_depth::is_full(), "never reached: {missed:?}");
     assert!(seen.marks.contains_key("log added") == (logs > 1) || is_verbose);
 }

@@ -231,7 +231,7 @@ fn amounts(cluster: &Cluster, usage: &Usage, replicas: usize, of: fn(&Weight) ->
 
 #[test]
 fn balance_evens_out_bytes_and_load_and_ends() {
-    for seed in 1..=20 {
+    for seed in ringlog_depth::sample(1..=20) {
         Simulation::new(seed).run(async {
             let (mut cluster, mut usage) = skewed(1_000 * GIB);
             assert!(

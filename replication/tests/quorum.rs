@@ -35,7 +35,7 @@ fn voters_agree_during_faults_and_elect_a_leader_after_them() {
     }
     let mut all = Summary::default();
     let mut reached = BTreeMap::new();
-    for seed in 1..=number("RINGLOG_QUORUM_SEEDS").unwrap_or(SEEDS) {
+    for seed in 1..=number("RINGLOG_QUORUM_SEEDS").unwrap_or(ringlog_depth::pick(SEEDS / 5, SEEDS)) {
         println!("RINGLOG_QUORUM_SEED={seed}");
         let simulation = Simulation::new(seed);
         all.add(simulation.run(async { play(false) }));
@@ -43,7 +43,7 @@ fn voters_agree_during_faults_and_elect_a_leader_after_them() {
     }
     println!("{all:?} {reached:#?}");
     let missed: Vec<_> = RARE.iter().filter(|mark| !reached.contains_key(**mark)).collect();
-    assert!(missed.is_empty(), "never reached: {missed:?}");
+    assert!(missed.is_empty() || !ringlog_depth::is_full(), "never reached: {missed:?}");
 }
 
 /// Each of these mutants must be found.

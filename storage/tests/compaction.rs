@@ -105,7 +105,7 @@ async fn write_for_ever(broker: &RefCell<common::Broker>, model: Rc<RefCell<Mode
 /// set, every other life ends when a sync fails after segments were merged, but the power does not fail then.
 fn crash_and_compact(seeds: Range<u64>, syncs_fail: bool, prepare: impl Fn(&Simulation)) -> usize {
     let mut compactions = 0;
-    for seed in seeds {
+    for seed in ringlog_depth::sample(seeds) {
         let mut broker = sim_broker();
         broker.specs = vec![spec(0, compacted())];
         let (broker, model) = (Rc::new(RefCell::new(broker)), Rc::new(RefCell::new(Model::default())));
@@ -143,20 +143,21 @@ fn crash_and_compact(seeds: Range<u64>, syncs_fail: bool, prepare: impl Fn(&Simu
 #[test]
 fn the_newest_record_of_each_key_survives_crashes_at_any_await() {
     let compactions = crash_and_compact(0..8, false, |_| ());
-    assert!(compactions > 16, "only {compactions} of 40 lives have compacted anything");
+    assert!(compactions > ringlog_depth::pick(2, 16), "only {compactions} lives have compacted anything");
 }
 
 #[test]
 fn merged_segments_do_not_come_back_after_a_failed_sync() {
     let compactions = crash_and_compact(0..20, true, |_| ());
-    assert!(compactions > 40, "only {compactions} of 100 lives have compacted anything");
+    assert!(compactions > ringlog_depth::pick(4, 40), "only {compactions} lives have compacted anything");
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn a_compaction_without_a_sync_is_found() {
     let prepare = |simulation: &Simulation| simulation.set_mutant(Some("compacted-unsynced"));
-    assert!(std::panic::catch_unwind(|| crash_and_compact(0..50, false, prepare)).is_err());
+    let search = || ringlog_depth::in_full(|| crash_and_compact(0..50, false, prepare));
+    assert!(std::panic::catch_unwind(search).is_err());
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn a_client_that_is_none_is_told_so() {
 
 #[test]
 fn garbage_is_refused_and_costs_nobody_else_anything() {
-    for seed in 0..30 {
+    for seed in ringlog_depth::sample(0..30) {
         Simulation::new(seed).run(async {
             let (node, mut honest) = start_with_topic(2, Some(1), 2).await;
             let handle = open(&mut honest, 0).await;

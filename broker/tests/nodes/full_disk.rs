@@ -66,7 +66,7 @@ fn a_topic_is_deleted_on_a_disk_that_is_full_to_the_last_block() {
 /// stays full.
 #[test]
 fn large_produces_that_wait_on_a_full_disk_are_refused_and_the_same_ones_are_taken_later() {
-    for seed in 0..10 {
+    for seed in ringlog_depth::sample(0..10) {
         let simulation = Simulation::new(seed);
         let disk = simulation.disk();
         simulation.run(async {
@@ -120,7 +120,7 @@ async fn fill_and_be_killed(disk: SimDisk, config: BrokerConfig) -> i64 {
 
 #[test]
 fn a_start_on_a_full_disk_takes_the_space_of_what_the_journal_needs_no_more() {
-    for seed in 0..10 {
+    for seed in ringlog_depth::sample(0..10) {
         let simulation = Simulation::new(seed);
         let end = simulation.run(fill_and_be_killed(simulation.disk(), config()));
         assert!(end > 0);
@@ -272,7 +272,7 @@ fn a_full_disk_refuses_produces_serves_reads_and_recovers_by_itself() {
 
 #[test]
 fn every_produce_is_answered_while_the_disk_is_full() {
-    for seed in 0..10 {
+    for seed in ringlog_depth::seeds(0..10) {
         let simulation = Simulation::new(seed);
         let disk = simulation.disk();
         simulation.run(async {

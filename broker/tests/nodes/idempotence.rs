@@ -42,7 +42,7 @@ async fn publish_for_ever(shards: usize, acked: Rc<Cell<i64>>) {
 /// before each life.
 fn crash_and_send_again(seeds: std::ops::Range<u64>, prepare: Prepare<'_>) -> i64 {
     let mut acked_in_all = 0;
-    for seed in seeds {
+    for seed in ringlog_depth::sample(seeds) {
         let acked = Rc::new(Cell::new(0));
         crash_repeatedly(seed, 3, 600 + seed * 97, |simulation, shards| {
             prepare(simulation);
@@ -64,7 +64,10 @@ fn a_start_that_forgets_producers_is_found() {
 #[test]
 fn a_batch_that_is_sent_again_after_a_crash_at_any_await_is_stored_once() {
     let acked_in_all = crash_and_send_again(0..40, &|_| ());
-    assert!(acked_in_all > 500, "only {acked_in_all} batches were acknowledged: the crashes come too early");
+    assert!(
+        acked_in_all > ringlog_depth::pick(50, 500),
+        "only {acked_in_all} batches were acknowledged: the crashes come too early"
+    );
 }
 
 #[test]

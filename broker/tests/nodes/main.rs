@@ -81,7 +81,7 @@ impl<T, F: AsyncFn(&T)> Test<T> for F {
 
 #[cfg(feature = "mutants")]
 fn fails(test: &dyn Fn()) -> bool {
-    std::panic::catch_unwind(std::panic::AssertUnwindSafe(test)).is_err()
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| ringlog_depth::in_full(test))).is_err()
 }
 
 /// The test must fail with a mutant. Its argument plants that bug in a simulation.

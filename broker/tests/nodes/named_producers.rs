@@ -77,12 +77,15 @@ async fn import_for_ever(cores: usize, sent: Rc<RefCell<Sent>>) {
 #[test]
 fn an_import_goes_on_after_crashes_at_any_await() {
     let mut lives = 0;
-    for seed in 0..12 {
+    for seed in ringlog_depth::sample(0..12) {
         let sent = Rc::new(RefCell::new(Sent::default()));
         crash_repeatedly(seed, 4, 3_000 + seed * 397, |_, cores| import_for_ever(cores, sent.clone()));
         lives += sent.borrow().lives;
     }
-    assert!(lives > 20, "only {lives} of 48 lives have found records: the crashes come too early");
+    assert!(
+        lives > ringlog_depth::pick(2, 20),
+        "only {lives} lives have found records: the crashes come too early"
+    );
 }
 
 #[test]

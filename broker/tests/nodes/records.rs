@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn a_client_reaches_every_partition_through_one_core() {
-    for seed in 0..20 {
+    for seed in ringlog_depth::sample(0..20) {
         Simulation::new(seed).run(produce_and_subscribe(1 + seed as usize % 3));
     }
 }
@@ -31,7 +31,7 @@ async fn fetch_one(client: &mut WireClient, handle: u32, offset: i64) -> bytes::
 
 #[test]
 fn large_batches_in_pieces_of_any_size_are_kept_byte_for_byte() {
-    for seed in 0..12 {
+    for seed in ringlog_depth::sample(0..12) {
         let simulation = Simulation::new(seed);
         let sizes = [300, 65_300, 65_600, 100, 262_000, 262_144, 300_000, 900_000, 10, 1_000_000, 500_000];
         let kept = sizes.iter().zip(1..).map(|(bytes, number)| large_batch(number, *bytes));
@@ -119,7 +119,7 @@ fn a_subscription_on_another_core_is_led_by_its_handle_and_refused_ones_leave_no
 #[test]
 fn large_replies_of_another_core_come_whole_between_those_of_the_own() {
     const ROUNDS: usize = 12;
-    for seed in 0..4 {
+    for seed in ringlog_depth::seeds(0..4) {
         Simulation::new(seed).run(async {
             let (node, mut client) = start_with_topic(2, Some(0), 2).await;
             // The topic's id is 1, so shard 1 owns its partition 0, and the client's own shard owns partition

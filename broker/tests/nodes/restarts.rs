@@ -44,7 +44,7 @@ fn a_broker_reports_a_long_recovery_and_serves_its_clients_afterwards() {
 #[test]
 fn what_was_acknowledged_is_there_after_a_crash_at_any_await() {
     let mut acked_in_all = 0;
-    for seed in 0..60 {
+    for seed in ringlog_depth::sample(0..60) {
         let acked = [Rc::new(Cell::new(0)), Rc::new(Cell::new(0))];
         let simulation = Simulation::new(seed);
         let shards = 1 + seed as usize % 3;
@@ -60,7 +60,10 @@ fn what_was_acknowledged_is_there_after_a_crash_at_any_await() {
             acked_in_all += acked;
         }
     }
-    assert!(acked_in_all > 500, "only {acked_in_all} records were acknowledged: the crashes come too early");
+    assert!(
+        acked_in_all > ringlog_depth::pick(50, 500),
+        "only {acked_in_all} records were acknowledged: the crashes come too early"
+    );
 }
 
 #[test]
@@ -85,7 +88,7 @@ fn a_failed_write_stops_acknowledging_and_a_restart_recovers() {
 
 #[test]
 fn a_first_start_that_ends_anywhere_can_be_done_again() {
-    for polls in (0..400).step_by(5) {
+    for polls in ringlog_depth::sample((0..400).step_by(5)) {
         let simulation = Simulation::new(polls);
         simulation.run_for(polls, start_and_stop(2));
         simulation.crash();
@@ -121,7 +124,7 @@ fn a_start_removes_the_old_journals_that_a_killed_one_has_left() {
     };
     let first = Simulation::new(1);
     first.run(start_and_stop(1));
-    for polls in (0..400).step_by(5) {
+    for polls in ringlog_depth::sample((0..400).step_by(5)) {
         let killed = Simulation::with_disk(polls, first.disk().copy());
         killed.run_for(polls, start_and_stop(1));
         Simulation::with_disk(polls, killed.disk()).run(start_and_stop(1));

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn a_deleted_topic_ends_its_subscriptions_and_its_name_can_be_used_again() {
-    for seed in 0..10 {
+    for seed in ringlog_depth::sample(0..10) {
         Simulation::new(seed).run(async {
             let node = SimNode::start(2).await;
             let mut client = WireClient::connect(node.address, Some(seed as u32 % 2)).await;
@@ -29,7 +29,7 @@ fn a_deleted_topic_ends_its_subscriptions_and_its_name_can_be_used_again() {
 
 #[test]
 fn a_client_that_hangs_up_does_not_stop_its_change_of_topics_half_way() {
-    for seed in 0..20 {
+    for seed in ringlog_depth::sample(0..20) {
         Simulation::new(seed).run(async {
             let node = SimNode::start(2).await;
             let mut patient = node.connect().await;
@@ -62,7 +62,7 @@ fn a_client_that_hangs_up_does_not_stop_its_change_of_topics_half_way() {
 
 #[test]
 fn a_topic_whose_deletion_is_in_doubt_takes_nothing_more_and_keeps_its_files() {
-    for seed in 0..10 {
+    for seed in ringlog_depth::sample(0..10) {
         let simulation = Simulation::new(seed);
         let disk = simulation.disk();
         simulation.run(async {

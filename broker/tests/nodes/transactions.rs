@@ -264,12 +264,15 @@ async fn check(client: &Client) {
 #[test]
 fn every_record_is_copied_once_with_crashes_at_any_await() {
     let mut all = 0;
-    for seed in 0..14 {
+    for seed in ringlog_depth::sample(0..14) {
         let written = Written::default();
         crash_repeatedly(seed, 4, 6_000 + seed * 397, |_, cores| copy_for_ever(cores, written.clone()));
         all += *written.borrow();
     }
-    assert!(all > 100, "only {all} records were written: the crashes come too early");
+    assert!(
+        all > ringlog_depth::pick(10, 100),
+        "only {all} records were written: the crashes come too early"
+    );
 }
 
 #[test]

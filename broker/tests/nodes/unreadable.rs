@@ -110,7 +110,7 @@ fn a_batch_that_nobody_could_read_is_refused_and_the_connection_goes_on() {
 #[test]
 fn what_a_codec_made_is_appended_in_the_order_in_which_it_was_sent() {
     let plain = batch_of(&["a", "b", "c"]);
-    for seed in 0..20 {
+    for seed in ringlog_depth::sample(0..20) {
         let plain = plain.clone();
         Simulation::new(seed).run(async move {
             let (node, mut client) = start_with_topic(2, Some(0), 2).await;

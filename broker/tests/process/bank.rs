@@ -70,7 +70,8 @@ async fn make_transfers(
 
 #[test]
 fn a_transfer_is_made_once_whatever_is_killed() {
-    let kills = std::env::var("RINGLOG_BANK_KILLS").map_or(3, |kills| kills.parse().expect("a number"));
+    let kills = std::env::var("RINGLOG_BANK_KILLS")
+        .map_or(ringlog_depth::pick(1, 3), |kills| kills.parse().expect("a number"));
     let mut cluster = Cluster::start();
     for topic in ["orders", "accounts"] {
         cluster.run(&["topic", "create", topic, "--partitions", "4", "--replicas", "3"]);

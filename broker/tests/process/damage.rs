@@ -12,7 +12,6 @@ use super::check::{check, files};
 use super::helpers::{Broker, folder, ringlog, run, run_with_input};
 use super::random_damage::{FileDamage, Random, damage, files_of, is_kept};
 
-const CYCLES: u64 = 4;
 const TOPICS: [(&str, u32, &str); 2] =
     [("small", 3, "segment.bytes=65536"), ("large", 2, "segment.bytes=1048576")];
 
@@ -22,7 +21,7 @@ type Acked = BTreeMap<String, Vec<String>>;
 #[test]
 fn damage_at_random_is_named_and_kept_and_the_rest_is_served() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse().expect("a number"));
-    let cycles = number("RINGLOG_DAMAGE_CYCLES").unwrap_or(CYCLES);
+    let cycles = number("RINGLOG_DAMAGE_CYCLES").unwrap_or(ringlog_depth::pick(2, 4));
     let seed = number("RINGLOG_DAMAGE_SEED").unwrap_or(1);
     (seed..seed + cycles).for_each(one_cycle);
 }

@@ -148,7 +148,8 @@ fn a_fetch_of_five_thousand_partitions_is_answered() {
 fn clients_that_make_up_groups_need_little_memory() {
     const CLIENTS: usize = 32;
     const AT_ONCE: usize = 100;
-    let groups = std::env::var("RINGLOG_GROUPS").map_or(20_000, |count| count.parse().expect("a number"));
+    let groups = std::env::var("RINGLOG_GROUPS")
+        .map_or(ringlog_depth::pick(3_200, 20_000), |count| count.parse().expect("a number"));
     let data = folder();
     let broker = start(data.path());
     broker.create_topic("t", 1);

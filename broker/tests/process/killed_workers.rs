@@ -60,7 +60,8 @@ fn works_for_the_broker_of_its_environment() -> Result<(), Box<dyn std::error::E
 /// `RINGLOG_TEST_JOBS` sets the number of jobs.
 #[test]
 fn each_job_is_done_and_none_is_delivered_after_its_acknowledgement() {
-    let jobs: usize = env::var("RINGLOG_TEST_JOBS").map_or(30_000, |jobs| jobs.parse().expect("a number"));
+    let jobs: usize = env::var("RINGLOG_TEST_JOBS")
+        .map_or(ringlog_depth::pick(3_000, 30_000), |jobs| jobs.parse().expect("a number"));
     let (data, notes) = (folder(), tempfile::NamedTempFile::new().unwrap());
     let broker = Broker::start(data.path());
     broker.create_topic("orders", 4);

@@ -48,10 +48,10 @@ fn a_hundred_thousand_lines_with_keys_come_back_in_order_where_kafka_would_put_t
 
 #[test]
 fn an_import_that_is_killed_again_and_again_goes_on_without_a_double_and_without_a_gap() {
-    const LINES: usize = 300_000;
+    let line_count: usize = ringlog_depth::pick(100_000, 300_000);
     let data = folder();
     let input = data.path().join("input.txt");
-    fs::write(&input, many_lines(LINES)).expect("a file can be written");
+    fs::write(&input, many_lines(line_count)).expect("a file can be written");
     let mut broker = Broker::start(&data.path().join("data"));
     broker.create_topic("lines", 3);
     let file = input.to_str().expect("a temporary path is text");
@@ -72,7 +72,7 @@ fn an_import_that_is_killed_again_and_again_goes_on_without_a_double_and_without
 
     let got = broker.run(&["consume", "lines", "--until-end"]);
     let mut found: Vec<&str> = got.text().lines().collect();
-    let expected = many_lines(LINES);
+    let expected = many_lines(line_count);
     let mut expected: Vec<&str> = expected.lines().collect();
     found.sort_unstable();
     expected.sort_unstable();

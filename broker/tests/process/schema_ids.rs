@@ -160,18 +160,18 @@ fn a_broker_without_a_registry_takes_no_record_for_a_topic_that_demands_schema_i
 
 #[test]
 fn a_schema_id_is_taken_also_while_the_registry_is_loading() {
-    const VERSIONS: u64 = 20_000;
+    let versions: u64 = ringlog_depth::pick(4_000, 20_000);
     let data = folder();
     let (_, broker) = started(data.path(), "read-only", &[]);
     broker.run(&["topic", "create", "t", "--set", VALUES]);
     broker.create_topic("_schemas", 1);
     broker.run_with_input(
         &["produce", "_schemas", "--key-sep", "|"],
-        String::from_iter((1..=VERSIONS).map(stored)),
+        String::from_iter((1..=versions).map(stored)),
     );
     broker.kill();
     let (_, broker) = started(data.path(), "read-only", &[]);
-    send(&broker, Record::new(with_id(VERSIONS))).unwrap();
+    send(&broker, Record::new(with_id(versions))).unwrap();
 }
 
 #[test]

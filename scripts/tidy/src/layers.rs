@@ -3,8 +3,8 @@
 
 use crate::tree::Tree;
 
-/// These help tests and know no other crate, so every crate may use them.
-const FOR_TESTS: &[&str] = &["ringlog-credentials", "ringlog-fuzz"];
+/// These help tests and know no crate of the product, so every crate may use them.
+const FOR_TESTS: &[&str] = &["ringlog-credentials", "ringlog-depth", "ringlog-fuzz"];
 
 const BASE: &str = "ringlog-broker-base";
 const CLUSTER: &str = "ringlog-broker-cluster";
@@ -27,6 +27,7 @@ const BELOW_THE_BROKER: &[&str] = &[
 /// The folder of the crate, its package, and the packages that it may use.
 const LAYERS: &[(&str, &str, &[&str])] = &[
     ("testing/credentials", "ringlog-credentials", &[]),
+    ("testing/depth", "ringlog-depth", &[]),
     ("testing/fuzz", "ringlog-fuzz", &[]),
     ("reactor/macros", "ringlog-macros", &[]),
     ("reactor/portable", "ringlog-portable", &["ringlog-macros"]),

@@ -12,14 +12,13 @@ use ringlog_storage::check::{CheckReport, CheckedPartition, Finding, Known, Weig
 use ringlog_storage::{Partition, ReadError};
 
 const PARTITIONS: u32 = 3;
-const CYCLES: u64 = 30;
 /// Seeds that have found a bug.
 const PAST: [u64; 1] = [52];
 
 #[test]
 fn the_checker_and_a_start_report_the_same_random_damage() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse().expect("a number"));
-    let cycles = number("RINGLOG_DAMAGE_CYCLES").unwrap_or(CYCLES);
+    let cycles = number("RINGLOG_DAMAGE_CYCLES").unwrap_or(ringlog_depth::pick(8, 30));
     let seed = number("RINGLOG_DAMAGE_SEED").unwrap_or(1);
     let seeds = PAST.into_iter().chain(seed..seed + cycles);
     let damaged = seeds.filter(|seed| one_cycle(*seed)).count();

@@ -14,7 +14,7 @@ use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{fs, sleep, spawn, timeout};
 use ringlog_storage::{AppendError, Appended, Health, Partition, Store};
 
-/// Twenty seeds, or those of `RINGLOG_SEEDS=from..to` for a longer search.
+/// Four seeds, twenty at full depth, or those of `RINGLOG_SEEDS=from..to` for a longer search.
 fn seeds() -> std::ops::Range<u64> {
     let given = std::env::var("RINGLOG_SEEDS").ok();
     let parsed = given.as_deref().and_then(|range| {
@@ -22,7 +22,7 @@ fn seeds() -> std::ops::Range<u64> {
         Some(from.parse().ok()?..to.parse().ok()?)
     });
     assert!(parsed.is_some() || given.is_none(), "RINGLOG_SEEDS is a range like 100..200");
-    parsed.unwrap_or(1..21)
+    parsed.unwrap_or(1..ringlog_depth::pick(5, 21))
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn acknowledged_batches_survive_kills_and_power_failures_at_any_await() {
         ("torn tails", all.torn),
         ("unacked batches that survived", all.extra),
     ] {
-        assert!(count > 0, "no {name} in any run: {all:?}");
+        assert!(count > 0 || !ringlog_depth::is_full(), "no {name} in any run: {all:?}");
     }
 }
 
@@ -230,7 +230,7 @@ fn append_next(
 
 #[test]
 fn partitions_are_deleted_and_made_while_others_work() {
-    for seed in 1..20 {
+    for seed in ringlog_depth::sample(1..20) {
         let simulation = Simulation::new(seed);
         let disk = simulation.disk();
         let broker = RefCell::new(sim_broker());

@@ -487,7 +487,7 @@ fn a_topic_acknowledged_in_memory_shares_commits_and_is_durable_soon() {
 #[test]
 fn a_checkpoint_creates_the_new_segments_of_many_partitions_at_the_same_time() {
     const PARTITIONS: u32 = 64;
-    for seed in 0..5 {
+    for seed in ringlog_depth::seeds(0..5) {
         let mut broker = Broker::new(Path::new("/data"), PARTITIONS);
         Simulation::new(seed).run(async {
             fs::create_dir_all("/data").await.expect("a folder");

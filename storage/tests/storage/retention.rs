@@ -45,7 +45,7 @@ fn tiny(retention_bytes: Option<u64>, retention_ms: Option<u64>) -> PartitionCon
 
 #[test]
 fn expired_records_are_removed_and_do_not_come_back() {
-    for seed in 0..10 {
+    for seed in ringlog_depth::sample(0..10) {
         let simulation = Simulation::new(seed);
         let (start, broker) = simulation.run(async {
             let mut broker = broker(tiny(None, Some(HOUR_MS))).await;
@@ -122,7 +122,7 @@ fn a_partition_keeps_retention_bytes() {
 
 #[test]
 fn a_crash_during_retention_loses_no_record_that_must_be_kept() {
-    for seed in 0..60 {
+    for seed in ringlog_depth::sample(0..60) {
         let simulation = Simulation::new(seed);
         let broker = simulation.run(async {
             let mut broker = broker(tiny(Some(128 << 10), None)).await;

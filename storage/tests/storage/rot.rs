@@ -5,7 +5,7 @@ use crate::common::lives::{Faults, Run};
 use crate::common::rot::Rot;
 
 fn lives_and_rot(rot: Rot) {
-    for seed in 1..21 {
+    for seed in ringlog_depth::sample(1..21) {
         let mut run = Run::new(seed, Faults::default());
         (0..3).for_each(|_| run.live(|_| ()));
         run.rot(rot, |_| ());

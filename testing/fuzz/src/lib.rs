@@ -4,8 +4,9 @@
 //!
 //! A target starts with valid inputs: those that the test creates, and those of a real broker in
 //! `fuzz/corpus/<target>/` of its package. With `scripts/fuzz`, bolero gives it to libFuzzer, which sees
-//! coverage. Under `cargo test`, it gets the same few thousand changed inputs each time. In both cases the
-//! target can correct checksums and lengths afterwards, so that the code after those checks is reached too.
+//! coverage. Under `cargo test`, it gets the same changed inputs each time: 500, or 20,000 at full depth.
+//! In both cases the target can correct checksums and lengths afterwards, so that the code after those checks
+//! is reached too.
 //!
 //! No input may cause a panic, or need more memory than the target's limit. The target itself checks that an
 //! accepted input was decoded correctly.
@@ -20,8 +21,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 pub use mutate::mutate;
 pub use random::Random;
 
-/// The number of inputs in a short run.
+/// The number of inputs in a short run at full depth.
 const ROUNDS: u64 = 20_000;
+/// At the default depth, a target gets one in so many of its inputs, but not fewer than `FEWEST_ROUNDS`.
+const QUICK_DIVISOR: u64 = 40;
+const FEWEST_ROUNDS: u64 = 50;
 /// The largest size of an input.
 const MAX_BYTES: usize = 1 << 20;
 /// A short run has fewer rounds if the valid inputs are larger than this on average.
@@ -85,7 +89,7 @@ impl<'a> Target<'a> {
         self
     }
 
-    /// Sets the number of inputs in a short run, for slow targets.
+    /// Sets the number of inputs in a short run at full depth, for slow targets.
     pub fn rounds(mut self, rounds: u64) -> Target<'a> {
         self.rounds = rounds;
         self
@@ -135,6 +139,7 @@ impl<'a> Target<'a> {
     fn run_shortly(&self, check: impl Fn(&[u8]) -> Verdict) {
         let mean_bytes = self.seeds.iter().map(Vec::len).sum::<usize>() / self.seeds.len();
         let rounds = self.rounds * LARGE_BYTES as u64 / mean_bytes.max(LARGE_BYTES) as u64;
+        let rounds = ringlog_depth::pick((rounds / QUICK_DIVISOR).max(FEWEST_ROUNDS).min(rounds), rounds);
         let mut random = Random::new(1);
         let refused = (0..rounds).filter(|_| self.feed(&check, &self.next(&mut random)).is_err()).count();
         assert!(refused > 0, "fuzz {}: nothing was refused, so nothing was tested", self.name);
@@ -200,7 +205,7 @@ mod tests {
             bytes[..2].copy_from_slice(&length.to_le_bytes());
         };
         target().mending(mend).run(|bytes| decode(bytes).inspect(|()| behind.set(behind.get() + 1)));
-        assert!(behind.get() > ROUNDS / 3);
+        assert!(behind.get() > ringlog_depth::pick(ROUNDS / QUICK_DIVISOR, ROUNDS) / 3);
     }
 
     #[test]

@@ -169,7 +169,7 @@ fn new_nodes_are_a_cluster_within_four_seconds() {
 
 #[test]
 fn a_normal_start_logs_no_warning_about_a_call() {
-    for seed in 0..8 {
+    for seed in ringlog_depth::sample(0..8) {
         let simulation = Simulation::new(seed);
         simulation.run(Machines::new(&simulation, seed).begin());
         assert!(!simulation.reached().contains_key(WARNED), "seed {seed}");

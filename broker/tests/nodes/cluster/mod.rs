@@ -506,13 +506,18 @@ async fn topic_of(node: u32) -> TopicMetadata {
     metadata.topics[0].clone()
 }
 
-/// Runs a test with several seeds. Each run must reach these marks.
+/// Runs a test with one seed, or with so many at full depth. Each run must reach these marks.
 fn run(seeds: u64, marks: &[&str], test: impl AsyncFn(&Machines)) {
     run_prepared(&|_| (), seeds, marks, &test);
 }
 
 fn run_prepared(prepare: Prepare<'_>, seeds: u64, marks: &[&str], test: &dyn Test<Machines>) {
-    for seed in 0..seeds {
+    run_each(prepare, ringlog_depth::seeds(0..seeds), marks, test);
+}
+
+/// Runs a test with each of these seeds, at any depth.
+fn run_each(prepare: Prepare<'_>, seeds: std::ops::Range<u64>, marks: &[&str], test: &dyn Test<Machines>) {
+    for seed in seeds {
         let simulation = Simulation::new(seed);
         prepare(&simulation);
         let machines = Machines::new(&simulation, seed);

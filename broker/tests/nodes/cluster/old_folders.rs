@@ -8,7 +8,7 @@ use crate::old_folders::OldFolder;
 /// The first start of the nodes is killed at a random time; with `RINGLOG_ALL_STEPS=1`, in many runs.
 #[test]
 fn a_cluster_of_an_earlier_version_is_whole() {
-    let seeds = if std::env::var_os("RINGLOG_ALL_STEPS").is_some() { 200 } else { 2 };
+    let seeds = if ringlog_depth::has_all_steps() { 200 } else { 2 };
     for folder in OldFolder::all(true) {
         let disks = (1..=NODES).map(|node| (node, folder.disk(&node.to_string())));
         let disks: BTreeMap<u32, SimDisk> = disks.collect();

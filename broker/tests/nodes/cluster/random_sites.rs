@@ -12,7 +12,7 @@ use super::*;
 const STEPS: usize = 12;
 
 pub(super) fn seeds() -> u64 {
-    if std::env::var_os("RINGLOG_ALL_STEPS").is_some() { 100 } else { 6 }
+    if ringlog_depth::has_all_steps() { 100 } else { 6 }
 }
 
 pub(super) fn one_of(count: u32) -> u32 {

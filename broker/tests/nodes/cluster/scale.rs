@@ -77,18 +77,19 @@ fn costs(nodes: u32, shards: usize) -> [f64; 4] {
 }
 
 fn compare(nodes: u32) {
-    for ((what, few), many) in COUNTED.into_iter().zip(costs(nodes, 4)).zip(costs(nodes, 64)) {
-        println!("{nodes} nodes, {what} for each record: {few:.3} with 4 shards, {many:.3} with 64");
-        assert!(few > 0.0 && many <= 1.2 * few, "{what}: {few} with 4 shards, {many} with 64");
+    let shards = ringlog_depth::pick(16, 64);
+    for ((what, few), many) in COUNTED.into_iter().zip(costs(nodes, 4)).zip(costs(nodes, shards)) {
+        println!("{nodes} nodes, {what} for each record: {few:.3} with 4 shards, {many:.3} with {shards}");
+        assert!(few > 0.0 && many <= 1.2 * few, "{what}: {few} with 4 shards, {many} with {shards}");
     }
 }
 
 #[test]
-fn a_record_costs_one_node_the_same_with_64_shards_as_with_4() {
+fn a_record_costs_one_node_the_same_with_many_shards_as_with_4() {
     compare(1);
 }
 
 #[test]
-fn a_record_costs_four_nodes_the_same_with_64_shards_as_with_4() {
+fn a_record_costs_four_nodes_the_same_with_many_shards_as_with_4() {
     compare(LATER);
 }

@@ -9,7 +9,7 @@ const MACHINES: u32 = 6;
 
 /// Runs a test with six machines.
 fn run_large(test: &dyn Test<Machines>) {
-    for seed in 0..2 {
+    for seed in ringlog_depth::seeds(0..2) {
         let simulation = Simulation::new(seed);
         let mut machines = Machines::new(&simulation, seed);
         for node in LATER + 1..=MACHINES {

@@ -47,7 +47,7 @@ pub(super) async fn ask_for_rules(client: &mut KafkaClient, kind: ApiKey, versio
 
 #[test]
 fn a_topic_grows_and_is_as_large_after_a_crash() {
-    for seed in 0..6 {
+    for seed in ringlog_depth::sample(0..6) {
         let simulation = Simulation::new(seed);
         simulation.run(async {
             let (_node, mut client) = start(1 + seed as usize % 3).await;

@@ -254,7 +254,7 @@ type Known = (String, i32, BTreeSet<i32>);
 /// Members come, leave, and fall silent, and the broker is killed.
 #[test]
 fn members_go_on_after_the_broker_was_killed() {
-    for seed in 0..12 {
+    for seed in ringlog_depth::sample(0..12) {
         let simulation = Simulation::new(seed);
         let readers = Readers::default();
         let known: Rc<RefCell<Vec<Known>>> = Rc::default();

@@ -387,7 +387,7 @@ fn a_member_with_a_name_comes_back_without_a_new_generation() {
 
 #[test]
 fn groups_are_the_same_after_a_crash() {
-    for seed in 0..6 {
+    for seed in ringlog_depth::sample(0..6) {
         let simulation = Simulation::new(seed);
         let (id, generation, committed, assignment) = simulation.run(async {
             let (_node, _) = start(1 + seed as usize % 3).await;

@@ -52,7 +52,7 @@ async fn outcome(seed: u64, tags: BTreeMap<i32, Bytes>) -> (Vec<ProduceResponse>
 }
 
 fn compare_both_ways(prepare: Prepare<'_>) {
-    for seed in 0..8 {
+    for seed in ringlog_depth::sample(0..8) {
         let (general, in_place) = (Simulation::new(seed), Simulation::new(seed));
         prepare(&in_place);
         // A request with a tagged field takes the general way.
@@ -107,7 +107,7 @@ async fn fetched(seed: u64, shards: usize) -> Vec<FetchResponse> {
 
 #[test]
 fn one_core_and_several_give_the_same_answers_to_fetches() {
-    for seed in 0..4 {
+    for seed in ringlog_depth::seeds(0..4) {
         let (one, several) = (Simulation::new(seed), Simulation::new(seed));
         assert_eq!(one.run(fetched(seed, 1)), several.run(fetched(seed, 3)), "seed {seed}");
         let elsewhere = |simulation: &Simulation| simulation.reached()["fetch not answered in place"];
@@ -123,7 +123,7 @@ pub(crate) fn commit(offset: i64, is_general: bool) -> OffsetCommitRequest {
 
 /// Clients send commits on both ways without waiting. The last one in the log counts, also after a restart.
 fn commit_on_both_ways(prepare: Prepare<'_>, clients: usize) {
-    for seed in 0..12 {
+    for seed in ringlog_depth::sample(0..12) {
         let simulation = Simulation::new(seed);
         prepare(&simulation);
         simulation.run(async {

@@ -232,7 +232,7 @@ fn run_with(prepare: Prepare<'_>, seeds: u64, test: impl AsyncFn(SimNode, KafkaC
 }
 
 fn run_boxed<'a>(prepare: Prepare<'_>, seeds: u64, test: &dyn Fn(SimNode, KafkaClient) -> Boxed<'a>) {
-    for seed in 0..seeds {
+    for seed in ringlog_depth::seeds(0..seeds) {
         let simulation = Simulation::new(seed);
         prepare(&simulation);
         simulation.run(async {

@@ -452,7 +452,7 @@ fn a_hanging_transaction_is_found_and_aborted() {
 /// The outcome may not be in the journal then. A later request must not complete the transaction on the cores
 /// whose journals are sound.
 fn commit_into_a_failing_journal(prepare: Prepare<'_>) {
-    for seed in 0..12 {
+    for seed in ringlog_depth::sample(0..12) {
         let simulation = Simulation::new(seed);
         let disk = simulation.disk();
         prepare(&simulation);
@@ -623,7 +623,7 @@ async fn check(committed_ones: &BTreeSet<String>, aborted: &BTreeSet<String>) {
 /// Crashes three times with each seed, and returns the number of committed transactions.
 fn crash_between_transactions(seeds: std::ops::Range<u64>) -> usize {
     let (mut committed, mut aborted, mut together) = (0, false, false);
-    for seed in seeds {
+    for seed in ringlog_depth::sample(seeds) {
         let outcomes = Rc::new(RefCell::new(Outcomes::default()));
         let mut disk = Simulation::new(seed).disk();
         for life in 0..4 {
@@ -643,15 +643,20 @@ fn crash_between_transactions(seeds: std::ops::Range<u64>) -> usize {
         }
         committed += outcomes.borrow().committed.len();
     }
-    assert!(aborted, "no producer has found an open transaction");
-    assert!(together, "no marker was in the commit of its outcome");
+    if ringlog_depth::is_full() {
+        assert!(aborted, "no producer has found an open transaction");
+        assert!(together, "no marker was in the commit of its outcome");
+    }
     committed
 }
 
 #[test]
 fn a_crash_at_any_await_leaves_no_transaction_torn() {
     let committed = crash_between_transactions(0..20);
-    assert!(committed > 100, "only {committed} transactions were committed: the crashes come too early");
+    assert!(
+        committed > ringlog_depth::pick(10, 100),
+        "only {committed} transactions were committed: the crashes come too early"
+    );
 }
 
 /// Sends the requests about transactions.

@@ -101,11 +101,12 @@ fn steps(old: &SimDisk) -> Vec<u64> {
 /// With `RINGLOG_ALL_STEPS=1`, this tries all steps, which takes minutes.
 #[test]
 fn folders_of_earlier_versions_stay_whole_wherever_their_first_start_is_killed() {
-    let all = std::env::var_os("RINGLOG_ALL_STEPS").is_some();
+    let all = ringlog_depth::has_all_steps();
     for folder in OldFolder::all(false).iter().filter(|folder| all || !folder.name.ends_with("-stopped")) {
         let old = folder.disk("");
         let steps = steps(&old);
-        let stride = if all { 1 } else { steps.len().div_ceil(SOME_STEPS) };
+        let stride =
+            if all { 1 } else { steps.len().div_ceil(ringlog_depth::pick(SOME_STEPS / 2, SOME_STEPS)) };
         for (number, polls) in steps.iter().enumerate().step_by(stride) {
             println!("{}, killed at step {number} of {}", folder.name, steps.len());
             let disk = old.copy();

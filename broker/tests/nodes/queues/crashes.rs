@@ -68,7 +68,7 @@ fn crash_while_working(prepare: Prepare<'_>, seed: u64) {
 
 #[test]
 fn acknowledged_jobs_stay_done_after_crashes() {
-    (0..8).for_each(|seed| crash_while_working(&|_| (), seed));
+    ringlog_depth::sample(0..8).for_each(|seed| crash_while_working(&|_| (), seed));
     #[cfg(feature = "mutants")]
     crate::assert_found("settled-before-durable", |plant| {
         (0..8).for_each(|seed| crash_while_working(plant, seed))

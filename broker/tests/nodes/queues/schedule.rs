@@ -112,5 +112,5 @@ fn crash_while_moving(seed: u64) {
 
 #[test]
 fn a_scheduled_record_appears_once_after_crashes() {
-    (0..3).for_each(crash_while_moving);
+    ringlog_depth::seeds(0..3).for_each(crash_while_moving);
 }

@@ -29,7 +29,6 @@ use load::Load;
 use random::Random;
 use topics::TOPICS;
 
-const DEFAULT_CYCLES: u64 = 10;
 /// After this many cycles, everything is read again, and not only the new records.
 const REREAD_EVERY: u64 = 25;
 /// Ports that the kernel does not use for clients. Otherwise a client that reconnects while the broker is
@@ -38,7 +37,7 @@ const PORTS: std::ops::Range<u64> = 12_000..30_000;
 
 #[test]
 fn what_was_acknowledged_outlives_every_kill() {
-    let cycles = variable("RINGLOG_CRASH_CYCLES").unwrap_or(DEFAULT_CYCLES);
+    let cycles = variable("RINGLOG_CRASH_CYCLES").unwrap_or(ringlog_depth::pick(3, 10));
     let seed = variable("RINGLOG_CRASH_SEED").unwrap_or_else(random::fresh_seed);
     let temporary = folder();
     let data = std::env::var_os("RINGLOG_CRASH_DATA")

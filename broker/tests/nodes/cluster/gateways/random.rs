@@ -197,9 +197,9 @@ async fn run_plan(nodes: &Nodes<'_>, seed: u64) {
 
 #[test]
 fn confirmed_messages_of_all_protocols_survive_random_faults() {
-    let seeds = std::env::var("SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
-    let seed = Cell::new(0_u64);
-    run(seeds, &[], async |machines| {
+    let seeds = std::env::var("SEEDS").map_or(ringlog_depth::seeds(0..4), |seeds| 0..seeds.parse().unwrap());
+    let seed = Cell::new(seeds.start);
+    run_each(&|_| (), seeds, &[], &async |machines: &Machines| {
         let seed = seed.replace(seed.get() + 1);
         println!("seed {seed}");
         run_plan(&Nodes::begin(machines, if seed.is_multiple_of(4) { 1 } else { NODES }).await, seed).await;
