@@ -261,8 +261,8 @@ fn mutant_line(mutant: &Mutant, caught: &[RunOutcome], seeds: &Range<u64>) -> St
     let Some(first) = caught.iter().map(|outcome| outcome.order.seed).min() else {
         let verdict = match mutant.finder {
             Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Incident(_) => "NOT FOUND",
-            Finder::Replication => "found by replication/tests/mutants.rs",
-            Finder::Queue => "found by queue/tests/mutants.rs",
+            Finder::Replication => "found by replication/tests/replication/mutants.rs",
+            Finder::Queue => "found by queue/tests/queue/mutants.rs",
             Finder::Storage => "found by storage/tests/mutants.rs",
             Finder::Client => "found by the tests in client/src/",
             Finder::Broker => "found by the tests in broker/",

@@ -1,10 +1,8 @@
 //! Random runs of a queue. See `walker/mod.rs`.
 
-mod walker;
-
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use walker::{Seen, walk};
+use crate::walker::{Seen, walk};
 
 /// States that the runs must reach. Otherwise they do not test them.
 const DEMANDED: &[&str] = &[

@@ -1,20 +1,19 @@
 //! The services in `client/examples/`, with brokers that fail, and a group under each runtime.
-#![forbid(unsafe_code)]
 
 #[expect(dead_code, reason = "its `main`")]
-#[path = "../../client/examples/dead_letters.rs"]
+#[path = "../../../client/examples/dead_letters.rs"]
 mod dead_letters;
 #[expect(dead_code, reason = "its `main`")]
-#[path = "../../client/examples/exactly_once.rs"]
+#[path = "../../../client/examples/exactly_once.rs"]
 mod exactly_once;
 #[expect(dead_code, reason = "its `main`")]
-#[path = "../../client/examples/jobs.rs"]
+#[path = "../../../client/examples/jobs.rs"]
 mod jobs;
 #[expect(dead_code, reason = "its `main`")]
-#[path = "../../client/examples/shutdown.rs"]
+#[path = "../../../client/examples/shutdown.rs"]
 mod shutdown;
 #[expect(dead_code, reason = "its `main`")]
-#[path = "../../client/examples/workers.rs"]
+#[path = "../../../client/examples/workers.rs"]
 mod workers;
 
 use std::collections::BTreeSet;

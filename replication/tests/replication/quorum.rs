@@ -3,12 +3,11 @@
 //!
 //! `RINGLOG_QUORUM_SEEDS` is the number of seeds. `RINGLOG_QUORUM_SEED` runs one seed and prints each step.
 
-mod voters;
-
 use std::collections::BTreeMap;
 
 use ringlog_reactor::sim::Simulation;
-use voters::world::{Summary, play};
+
+use crate::voters::world::{Summary, play};
 
 const SEEDS: u64 = 40;
 /// Rare states that the rules are for. The seeds must reach them, or they do not test the rules.

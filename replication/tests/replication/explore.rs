@@ -1,11 +1,9 @@
 //! Random runs of the replicas of a partition. See `explorer/mod.rs`.
 
-mod explorer;
-
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Instant;
 
-use explorer::{Seen, walk};
+use crate::explorer::{Seen, walk};
 
 const STORMS: usize = 4;
 /// States that the runs must reach. Otherwise they do not test them.

@@ -1,11 +1,10 @@
 //! Builds in one mutant at a time. The random runs must find it, or they would not find a new bug like it.
 
-mod walker;
-
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use ringlog_reactor::sim::Simulation;
-use walker::{Seen, walk};
+
+use crate::walker::{Seen, walk};
 
 /// A mutant must be found within this many seeds.
 const SEEDS: u64 = 400;

@@ -11,7 +11,7 @@ use ringlog_replication::cluster::state::{Cluster, NodeInfo, PartitionId, TopicS
 use ringlog_replication::levels::{self, QUEUES, SECTIONS, SETTINGS};
 use ringlog_replication::quorum::voter::Voter;
 
-const PAGE: &str = include_str!("../../docs/on_disk.md");
+const PAGE: &str = include_str!("../../../docs/on_disk.md");
 
 /// Returns the last column of a table, by the number in the first column.
 fn golden(name: &str) -> BTreeMap<u8, Vec<u8>> {

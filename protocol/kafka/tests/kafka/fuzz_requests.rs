@@ -1,18 +1,15 @@
 //! Fuzz tests of the code that reads requests and the logs of coordinators: no bytes may make it panic, or
 //! allocate much memory. They begin with what Kafka's own classes have written.
-#![forbid(unsafe_code)]
-
-mod common;
-mod in_place;
 
 use bytes::Bytes;
-use common::{golden, is_of_library, with_kinds};
 use kafka_protocol::messages::*;
 use ringlog_fuzz::Target;
 use ringlog_kafka::group_log::Entry;
 use ringlog_kafka::kinds::RequestBody;
 use ringlog_kafka::request::Request;
 use ringlog_kafka::{assignment, transaction_log};
+
+use crate::common::{golden, is_of_library, with_kinds};
 
 fn body<T: RequestBody>(request: &Request) -> Result<(), String> {
     request.body::<T>().map(drop).map_err(|error| error.to_string())

@@ -2,12 +2,11 @@
 //!
 //! Needs the feature `mutants`. `sim/src/mutants.rs` describes each bug.
 
-mod explorer;
-
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use explorer::{Seen, walk};
 use ringlog_reactor::sim::Simulation;
+
+use crate::explorer::{Seen, walk};
 
 /// A mutant must be found within this many seeds.
 const SEEDS: u64 = 400;

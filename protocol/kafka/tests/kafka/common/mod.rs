@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 /// Each line has the kind of bytes, the name of the message, its version, and the bytes.
-const GOLDEN: &str = include_str!("../golden.txt");
+const GOLDEN: &str = include_str!("../../golden.txt");
 
 /// The lines of one kind.
 pub fn golden(kind: &str) -> impl Iterator<Item = (&'static str, i16, Vec<Bytes>)> {

@@ -1,5 +1,4 @@
 //! Test brokers and test clusters, as a user's tests call them.
-#![forbid(unsafe_code)]
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;

@@ -1,12 +1,8 @@
 //! Compares the bytes of this crate with those that Kafka's own classes write.
 //! `scripts/generate/kafka-golden` puts them into `golden.txt`, for every request and version that
 //! `docs/kafka.md` names.
-#![forbid(unsafe_code)]
-
-mod common;
 
 use bytes::{Bytes, BytesMut};
-use common::{golden, is_of_library, with_kinds};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 use ringlog_kafka::fetched::{self, FetchedPartition, FetchedTopic};
@@ -14,6 +10,8 @@ use ringlog_kafka::group_log::{Committed, Entry, Generation, MemberInfo, MemberP
 use ringlog_kafka::kinds::{ReplyBody, RequestBody};
 use ringlog_kafka::request::{LENGTH_BYTES, Request};
 use ringlog_kafka::{Uuid, assignment, reply, transaction_log};
+
+use crate::common::{golden, is_of_library, with_kinds};
 
 /// The number of every request and reply.
 const CORRELATION: i32 = 77;
@@ -135,7 +133,7 @@ fn fetched_batches_have_kafkas_bytes() {
 /// A test of the broker compares this page with the versions that it answers.
 #[test]
 fn every_version_that_the_page_names_is_compared() {
-    let page = include_str!("../../../docs/kafka.md");
+    let page = include_str!("../../../../docs/kafka.md");
     let table = page.split("| number | request | versions |").nth(1).expect("the table").lines().skip(2);
     let mut named = Vec::new();
     for row in table.take_while(|line| line.starts_with('|')) {
