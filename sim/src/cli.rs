@@ -263,7 +263,7 @@ fn mutant_line(mutant: &Mutant, caught: &[RunOutcome], seeds: &Range<u64>) -> St
             Finder::Nodes | Finder::Clusters | Finder::Services | Finder::Incident(_) => "NOT FOUND",
             Finder::Replication => "found by replication/tests/replication/mutants.rs",
             Finder::Queue => "found by queue/tests/queue/mutants.rs",
-            Finder::Storage => "found by storage/tests/mutants.rs",
+            Finder::Storage => "found by testing/storage/tests/storage/mutants.rs",
             Finder::Client => "found by the tests in client/src/",
             Finder::Broker => "found by the tests in broker/",
             Finder::Machine => "found on a real machine, by scripts/machine-mutants",

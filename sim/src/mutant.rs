@@ -33,7 +33,7 @@ pub enum Finder {
     Queue,
     /// Tests of the object store alone, in `remote/src/tests/`.
     Remote,
-    /// Tests of the storage alone, in `storage/tests/mutants.rs`. Whole nodes reach these states too rarely.
+    /// Tests of the storage alone, in `testing/storage/`. Whole nodes reach these states too rarely.
     Storage,
     /// Unit tests of the client, in `client/src/`. Whole nodes rarely refuse a batch between two that they
     /// accept, and a history does not show which records an application did not get.

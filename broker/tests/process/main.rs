@@ -33,7 +33,7 @@ mod outages;
 mod produce;
 mod queues;
 mod quotas;
-#[path = "../../../storage/tests/common/random_damage.rs"]
+#[path = "../../../testing/storage/tests/storage/common/random_damage.rs"]
 mod random_damage;
 mod readers;
 mod readme;

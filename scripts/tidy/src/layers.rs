@@ -32,6 +32,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("reactor/macros", "ringlog-macros", &[]),
     ("reactor/portable", "ringlog-portable", &["ringlog-macros"]),
     ("reactor", "ringlog-reactor", &["ringlog-portable"]),
+    ("testing/reactor", "ringlog-reactor-tests", &["ringlog-reactor"]),
     ("protocol", "ringlog-protocol", &[]),
     ("security", "ringlog-security", &["ringlog-portable", "ringlog-reactor"]),
     ("protocol/kafka", "ringlog-kafka", &[]),
@@ -39,6 +40,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("queue", "ringlog-queue", &["ringlog-reactor"]),
     ("schemas", "ringlog-schemas", &["ringlog-reactor"]),
     ("storage", "ringlog-storage", &["ringlog-reactor", "ringlog-protocol"]),
+    ("testing/storage", "ringlog-storage-tests", &["ringlog-reactor", "ringlog-protocol", "ringlog-storage"]),
     (
         "remote",
         "ringlog-remote",

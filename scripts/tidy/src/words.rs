@@ -32,8 +32,10 @@ const PHRASES: &[(&str, &str)] = &[
     ("planted bug", "mutant"),
 ];
 /// Functions that may be longer. Rows may leave this list, but no new ones may come.
-const LONG_FUNCTIONS: &[(&str, &str)] =
-    &[("client/tests/client/support.rs", "serve"), ("storage/tests/common/random_damage.rs", "damage")];
+const LONG_FUNCTIONS: &[(&str, &str)] = &[
+    ("client/tests/client/support.rs", "serve"),
+    ("testing/storage/tests/storage/common/random_damage.rs", "damage"),
+];
 
 /// Checks comments, functions and pages.
 pub fn check(tree: &Tree) -> Vec<String> {

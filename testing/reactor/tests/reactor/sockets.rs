@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr};
-use std::os::fd::AsRawFd;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
@@ -148,13 +147,7 @@ fn a_dropped_accept_loses_no_connection() {
 
 /// Closes a connection with a reset instead of an orderly end.
 fn reset(stream: std::net::TcpStream) {
-    let linger = libc::linger { l_onoff: 1, l_linger: 0 };
-    let len = size_of::<libc::linger>() as libc::socklen_t;
-    let fd = stream.as_raw_fd();
-    // SAFETY: `linger` is readable for the length given, and the socket is open.
-    let set =
-        unsafe { libc::setsockopt(fd, libc::SOL_SOCKET, libc::SO_LINGER, (&raw const linger).cast(), len) };
-    assert_eq!(set, 0, "a socket can linger");
+    socket2::SockRef::from(&stream).set_linger(Some(Duration::ZERO)).expect("a socket can linger");
 }
 
 #[test]

@@ -3,9 +3,13 @@
 
 mod at_random;
 mod check;
+mod common;
+mod compaction;
 mod crash;
 mod damage;
 mod misplaced;
+#[cfg(feature = "mutants")]
+mod mutants;
 mod not_now;
 mod replica;
 mod restart;
@@ -15,6 +19,3 @@ mod rot;
 mod scenarios;
 mod side_files;
 mod watermarks;
-
-#[path = "../common/mod.rs"]
-mod common;

@@ -1,8 +1,6 @@
 //! Compaction in the simulator, with crashes at any await: of each key the newest record stays, and a deleted
 //! key does not come back.
 
-mod common;
-
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,14 +8,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use common::lives::{Rng, first, make_data_folder, sim_broker, start};
-use common::{append_with_room, read_all, spec, tiny, wait_for};
 use ringlog_protocol::batch::{
     BatchBuilder, BatchHeader, Marker, ProducerStamp, RecordIter, records_section,
 };
 use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{Notify, sleep, wall_clock_ms};
 use ringlog_storage::{AppendError, CompactionRules, Partition, PartitionConfig};
+
+use crate::common::lives::{Rng, first, make_data_folder, sim_broker, start};
+use crate::common::{Broker, append_with_room, read_all, spec, tiny, wait_for};
 
 const EIO: i32 = 5;
 
@@ -78,7 +77,7 @@ impl Model {
 }
 
 /// Writes records with few keys forever, after it has checked those of earlier lives.
-async fn write_for_ever(broker: &RefCell<common::Broker>, model: Rc<RefCell<Model>>, seed: u64) {
+async fn write_for_ever(broker: &RefCell<Broker>, model: Rc<RefCell<Model>>, seed: u64) {
     let mut rng = Rng(seed * 0x9e37_79b9 + 1);
     let started = start(broker, 1).await;
     let (store, partition) = started.partition(0);

@@ -2,16 +2,14 @@
 //!
 //! This needs the feature `mutants`. `sim/src/mutants.rs` describes each bug.
 
-mod common;
-
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use common::lives::{Faults, Run};
-use common::lost_end::{Size, lives_with_a_lost_end};
-use common::rot::Rot;
-use common::scenarios::what_a_replica_keeps;
-use common::{not_now, replicas, side_files, watermarks};
+use crate::common::lives::{Faults, Run};
+use crate::common::lost_end::{Size, lives_with_a_lost_end};
+use crate::common::rot::Rot;
+use crate::common::scenarios::what_a_replica_keeps;
+use crate::common::{not_now, replicas, side_files, watermarks};
 
 /// At least one of these seeds must find a mutant.
 const SEEDS: u64 = 50;
