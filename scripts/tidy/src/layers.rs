@@ -121,6 +121,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             "ringlog-security",
             "ringlog-kafka",
             "ringlog-replication",
+            "ringlog-storage",
             "ringlog-client",
             "ringlog",
             "ringlog-loadgen",

@@ -21,6 +21,7 @@ mod mutants;
 mod rooms;
 mod source;
 mod tree;
+mod unit_tests;
 mod words;
 
 use std::path::PathBuf;
@@ -46,6 +47,7 @@ fn main() -> ExitCode {
     findings.extend(marks::check(&tree));
     findings.extend(mutants::check(&tree));
     findings.extend(bounds::check(&tree));
+    findings.extend(unit_tests::check(&tree));
     if findings.is_empty() {
         println!("tidy: ok");
         return ExitCode::SUCCESS;

@@ -1,4 +1,5 @@
-//! The cost of encoding and checking journal entries, and of index lookups: `cargo bench -p ringlog-storage`.
+//! The cost of encoding and checking journal entries, and of index lookups:
+//! `cargo bench -p ringlog-perf --features depth --bench storage`.
 #![forbid(unsafe_code)]
 
 use std::hint::black_box;

@@ -1,4 +1,5 @@
-//! Benchmarks of the steps for each produce request and its reply: `cargo bench -p ringlog-protocol`.
+//! Benchmarks of the steps for each produce request and its reply:
+//! `cargo bench -p ringlog-perf --features depth --bench protocol`.
 #![forbid(unsafe_code)]
 
 use std::hint::black_box;
