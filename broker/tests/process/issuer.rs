@@ -122,9 +122,10 @@ fn a_new_key_is_fetched_for_its_first_token() {
     issuer.set(new.alone());
     assert_eq!(issuer.log_in(broker.address, &new), Ok(()));
     let before = issuer.keys.lock().unwrap().1;
+    let address = broker.address;
     thread::scope(|scope| {
         for key in [&old, &foreign].repeat(10) {
-            scope.spawn(|| assert!(issuer.log_in(broker.address, key).is_err()));
+            scope.spawn(|| assert!(issuer.log_in(address, key).is_err()));
         }
     });
     assert!(issuer.keys.lock().unwrap().1 - before < 10, "the clients share their fetches");

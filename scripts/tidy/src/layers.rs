@@ -4,7 +4,7 @@
 use crate::tree::Tree;
 
 /// These help tests and know no crate of the product, so every crate may use them.
-const FOR_TESTS: &[&str] = &["ringlog-credentials", "ringlog-depth", "ringlog-fuzz"];
+const FOR_TESTS: &[&str] = &["ringlog-credentials", "ringlog-depth", "ringlog-fuzz", "ringlog-processes"];
 
 const BASE: &str = "ringlog-broker-base";
 const CLUSTER: &str = "ringlog-broker-cluster";
@@ -29,6 +29,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("testing/credentials", "ringlog-credentials", &[]),
     ("testing/depth", "ringlog-depth", &[]),
     ("testing/fuzz", "ringlog-fuzz", &[]),
+    ("testing/processes", "ringlog-processes", &[]),
     ("reactor/macros", "ringlog-macros", &[]),
     ("reactor/portable", "ringlog-portable", &["ringlog-macros"]),
     ("reactor", "ringlog-reactor", &["ringlog-portable"]),

@@ -1,0 +1,27 @@
+//! Waits with a time limit.
+
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
+
+/// Far above the normal time of any step, so that only a hang reaches it.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Calls `look` repeatedly, each time with a short limit, until it returns something or the time is up. If
+/// the whole machine is paused, only one call fails and not the whole wait.
+pub fn patiently<T>(mut look: impl FnMut(Duration) -> Option<T>) -> Option<T> {
+    const LOOK: Duration = Duration::from_millis(20);
+    (0..PATIENCE.as_millis() / LOOK.as_millis()).find_map(|_| look(LOOK))
+}
+
+/// The next message; `None` if all senders are dropped.
+///
+/// # Panics
+/// If no message comes, with this text.
+pub fn next_of<T>(messages: &Receiver<T>, otherwise: impl FnOnce() -> String) -> Option<T> {
+    let next = patiently(|wait| match messages.recv_timeout(wait) {
+        Ok(message) => Some(Some(message)),
+        Err(RecvTimeoutError::Disconnected) => Some(None),
+        Err(RecvTimeoutError::Timeout) => None,
+    });
+    next.unwrap_or_else(|| panic!("{}", otherwise()))
+}
