@@ -2,6 +2,9 @@
 //!
 //! Measures the limits of a machine, and Ringlog as ratios to them.
 //!
+//! The broker is the binary `ringlog`: the one that the variable `RINGLOG` names, or the one beside this
+//! program. `cargo run` builds it too.
+//!
 //! Broker and reference run on one core, the measuring client on another. They are measured in turn, and a
 //! goal is judged by the median of the pairs' ratios. On a shared machine, absolute times cannot be compared.
 #![forbid(unsafe_code)]
@@ -58,9 +61,6 @@ enum Command {
     Queues(queues::Options),
     /// Draw latency by percentile and latency by load from the results of `peers`, as SVG files
     Charts(peers::charts::Options),
-    /// Run a broker for a measurement
-    #[command(hide = true)]
-    Serve(Box<process::Settings>),
     /// Run a server that writes each request, while its followers do the same
     #[command(hide = true)]
     Chain {
@@ -88,12 +88,11 @@ enum Command {
 fn main() -> ExitCode {
     let done = match Arguments::parse().command {
         Command::Limits(options) => limits::run(&options),
-        Command::Goals(options) => goals::run(&options),
-        Command::Serve(settings) => process::serve(*settings),
+        Command::Goals(options) => process::binary().and_then(|_| goals::run(&options)),
         Command::Echo { request, reply, wait } => limits::echo::serve(EchoSize { request, reply }, wait),
         Command::Chain { file, followers, wait } => limits::chain::serve(file, followers, wait),
-        Command::Peers(options) => peers::run(&options),
-        Command::Queues(options) => queues::run(&options),
+        Command::Peers(options) => process::binary().and_then(|_| peers::run(&options)),
+        Command::Queues(options) => process::binary().and_then(|_| queues::run(&options)),
         Command::Charts(options) => peers::charts::run(&options),
     };
     let printed = stdio::output_failure()

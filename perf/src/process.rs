@@ -4,20 +4,15 @@ use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use procfs::process::Process;
-use ringlog_broker::admin::{self, Stage};
-use ringlog_broker::config::{
-    AdminConfig, Begin, BrokerConfig, ClusterConfig, Cores, KafkaConfig, NodeAddress, NodeConfig,
-    SecurityConfig,
-};
-use ringlog_broker::node::Node;
+use ringlog_processes::{BrokerProcess, Running, broker_binary, serve};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{DescribeCluster, DescribeClusterReply};
-use ringlog_reactor::print_line;
-use ringlog_reactor::{Backend, probe, signal};
+use ringlog_reactor::Backend;
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{CpuSet, sched_setaffinity};
 
@@ -26,114 +21,53 @@ use crate::failure::Failure;
 use crate::wait::Wait;
 use crate::wire::Connection;
 
-/// The settings of a broker under measurement.
-#[derive(clap::Args)]
-pub struct Settings {
-    /// Its data folder
-    data_dir: PathBuf,
-    /// Its waiting policy
-    #[arg(long, default_value = "block")]
-    wait: Wait,
-    /// Its interface of the kernel
-    #[arg(long)]
-    io: Option<Backend>,
-    /// Its shards, which then share the server's CPU
-    #[arg(long)]
-    shards: Option<usize>,
-    /// Bytes of its log memory
-    #[arg(long)]
-    memory: Option<u64>,
-    /// Its number, if it belongs to a cluster
-    #[arg(long)]
-    node: Option<u32>,
-    /// The nodes of the cluster
-    #[arg(long, value_delimiter = ',')]
-    cluster: Vec<SocketAddr>,
-    /// Where to listen for clients of Kafka's protocol
-    #[arg(long)]
-    kafka_listen: Option<SocketAddr>,
-    /// Where to listen for scrapes
-    #[arg(long)]
-    admin_listen: Option<SocketAddr>,
-    #[command(flatten)]
-    security: SecurityConfig,
-}
-
-/// The main function of the broker's process. It prints its address, and runs until SIGTERM.
-pub fn serve(settings: Settings) -> Result<(), Failure> {
-    let Settings { data_dir, wait, io, shards, memory, node, cluster, kafka_listen, admin_listen, security } =
-        settings;
-    let cluster = node.map(|node| (node, cluster));
-    signal::block_termination()?;
-    // A broker needs an open file for each partition.
-    let _ = probe::raise_nofile();
-    if kafka_listen.is_some() || shards.is_some() {
-        // Kafka has one CPU, so the threads that check compressed batches must not have a second one.
-        let mut one = CpuSet::new();
-        one.set(SERVER_CPU);
-        sched_setaffinity(None, &one)?;
-    }
-    let default = BrokerConfig::default();
-    let mut config = BrokerConfig {
-        data_dir,
-        io: io.unwrap_or(default.io),
-        admin: admin_listen.map(|listen| AdminConfig { listen, names: Vec::new() }),
-        listen: "127.0.0.1:0".parse()?,
-        cores: shards.map_or(Cores::List(vec![SERVER_CPU]), Cores::Count),
-        wait: wait.policy(),
-        kafka: kafka_listen.map(KafkaConfig::on),
-        cluster: cluster.map(|(node, nodes)| ClusterConfig {
-            node,
-            listen: nodes[node as usize - 1].into(),
-            begin: Begin::With(nodes.into_iter().map(NodeAddress::from).collect()),
-        }),
-        security,
-        ..default
-    };
-    let stage = Stage::default();
-    admin::start(&mut config, &stage);
-    let mut config = NodeConfig::from(config);
-    config.memory = memory;
-    let node = Node::start_with(config, stage)?;
-    print_line!("{}", node.address());
-    Ok(node.wait()?)
+/// The binary `ringlog`. The first call may build it, so it comes before any measurement.
+pub fn binary() -> Result<&'static Path, Failure> {
+    static FOUND: LazyLock<std::io::Result<PathBuf>> =
+        LazyLock::new(|| broker_binary(&std::env::current_exe()?));
+    FOUND.as_deref().map_err(|error| error.to_string().into())
 }
 
 /// A running server; killed when dropped.
 pub struct Server {
-    child: Child,
+    running: Running,
     /// Where it listens.
     pub address: SocketAddr,
     /// Where it listens for clients of Kafka's protocol, if it does.
     pub kafka_address: Option<SocketAddr>,
-    /// From the start of the process until it printed its address.
+    /// From the start of the process until it was ready.
     pub started_in: Duration,
 }
 
 impl Server {
     /// Starts a broker. The folder may contain data.
     pub fn broker(data_dir: &Path, wait: Wait) -> Result<Server, Failure> {
-        Server::start([
-            OsStr::new("serve"),
-            data_dir.as_os_str(),
-            OsStr::new("--wait"),
-            wait.to_string().as_ref(),
-        ])
+        Server::broker_with(data_dir, wait, [""; 0])
+    }
+
+    /// Starts a broker with further flags of `ringlog serve`. Without `--cores`, it has one shard.
+    pub fn broker_with(
+        data_dir: &Path,
+        wait: Wait,
+        flags: impl IntoIterator<Item = impl AsRef<OsStr>>,
+    ) -> Result<Server, Failure> {
+        let mut command = serve(binary()?, data_dir);
+        command.env("RINGLOG_SERVE_CORES", format!("{SERVER_CPU}-{SERVER_CPU}"));
+        command.args(["--wait", &wait.to_string()]).args(flags);
+        let begun = Instant::now();
+        let BrokerProcess { running, address, .. } = BrokerProcess::start(&mut command)?;
+        Ok(Server { running, address, kafka_address: None, started_in: begun.elapsed() })
     }
 
     /// Starts a broker with this interface of the kernel.
     pub fn with_backend(data_dir: &Path, wait: Wait, backend: Backend) -> Result<Server, Failure> {
-        let (wait, backend) = (wait.to_string(), backend.to_string());
-        let options = ["serve", "--wait", &wait, "--io", &backend].map(OsStr::new);
-        Server::start(options.into_iter().chain([data_dir.as_os_str()]))
+        Server::broker_with(data_dir, wait, ["--io", &backend.to_string()])
     }
 
     /// Starts a broker with an admin port, and returns that too.
     pub fn with_admin_port(data_dir: &Path, wait: Wait) -> Result<(Server, SocketAddr), Failure> {
         let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-        let (wait, admin) = (wait.to_string(), free.to_string());
-        let options = ["serve", "--wait", &wait, "--admin-listen", &admin].map(OsStr::new);
-        Ok((Server::start(options.into_iter().chain([data_dir.as_os_str()]))?, free))
+        Ok((Server::broker_with(data_dir, wait, ["--admin-listen", &free.to_string()])?, free))
     }
 
     /// Where it listens for clients of Kafka's protocol.
@@ -143,9 +77,8 @@ impl Server {
 
     /// Starts a broker that serves clients with and without TLS.
     pub fn with_tls(data_dir: &Path, wait: Wait, certificate: &Path) -> Result<Server, Failure> {
-        let wait = wait.to_string();
-        let options = ["serve", "--wait", &wait, "--tls", "optional", "--tls-cert"].map(OsStr::new);
-        Server::start(options.into_iter().chain([certificate, data_dir].map(Path::as_os_str)))
+        let flags = ["--tls", "optional", "--tls-cert"].map(OsStr::new);
+        Server::broker_with(data_dir, wait, flags.into_iter().chain([certificate.as_os_str()]))
     }
 
     /// Starts a broker that also listens for clients of Kafka's protocol.
@@ -156,11 +89,16 @@ impl Server {
     /// Starts a broker that also listens for clients of Kafka's protocol, with further flags.
     pub fn for_kafka_with(data_dir: &Path, wait: Wait, flags: &[&str]) -> Result<Server, Failure> {
         let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-        let (wait, kafka) = (wait.to_string(), free.to_string());
-        let options = ["--wait", &wait, "--kafka-listen", &kafka];
-        let options = options.iter().chain(flags).map(OsStr::new);
+        let start = || {
+            // Kafka has one CPU, so the threads that check compressed batches must not have a second one. A
+            // process inherits the CPUs of the thread that starts it.
+            let mut one = CpuSet::new();
+            one.set(SERVER_CPU);
+            sched_setaffinity(None, &one)?;
+            Server::broker_with(data_dir, wait, ["--kafka-listen", &free.to_string()].iter().chain(flags))
+        };
         let mut server =
-            Server::start([OsStr::new("serve"), data_dir.as_os_str()].into_iter().chain(options))?;
+            std::thread::scope(|scope| scope.spawn(start).join()).map_err(|_| "a thread panicked")??;
         server.kafka_address = Some(free);
         Ok(server)
     }
@@ -175,9 +113,7 @@ impl Server {
             let start = |node: u32| {
                 let (nodes, data) = (&nodes, folder.join(node.to_string()));
                 scope.spawn(move || {
-                    let (wait, node) = (wait.to_string(), node.to_string());
-                    let options = ["--wait", &wait, "--node", &node, "--cluster", nodes].map(OsStr::new);
-                    Server::start([OsStr::new("serve"), data.as_os_str()].into_iter().chain(options))
+                    Server::broker_with(&data, wait, ["--node", &node.to_string(), "--cluster", nodes])
                 })
             };
             let starting = [1, 2, 3].map(start);
@@ -198,7 +134,9 @@ impl Server {
         BufReader::new(stdout).read_line(&mut line)?;
         let started_in = begun.elapsed();
         match line.trim().parse() {
-            Ok(address) => Ok(Server { child, address, kafka_address: None, started_in }),
+            Ok(address) => {
+                Ok(Server { running: Running { child }, address, kafka_address: None, started_in })
+            }
             Err(_) => {
                 let status = child.wait()?;
                 Err(format!("a server under measurement did not start ({status})").into())
@@ -209,18 +147,18 @@ impl Server {
     /// Sends SIGTERM, and waits for a clean stop.
     pub fn stop(mut self) -> Result<(), Failure> {
         self.signal(Signal::TERM)?;
-        match self.child.wait()? {
+        match self.running.child.wait()? {
             status if status.success() => Ok(()),
             status => Err(format!("a server under measurement did not stop cleanly ({status})").into()),
         }
     }
 
     pub fn signal(&self, signal: Signal) -> Result<(), Failure> {
-        Ok(kill_process(Pid::from_child(&self.child), signal)?)
+        Ok(kill_process(Pid::from_child(&self.running.child), signal)?)
     }
 
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.running.child.id()
     }
 
     pub fn resident_bytes(&self) -> Result<u64, Failure> {
@@ -236,13 +174,6 @@ impl Server {
     pub fn disk_bytes(&self) -> Result<DiskBytes, Failure> {
         let io = Process::new(self.pid().try_into()?)?.io()?;
         Ok(DiskBytes { read: io.read_bytes, written: io.write_bytes })
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

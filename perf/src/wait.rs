@@ -4,8 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use ringlog_broker::config::parse_wait;
 use ringlog_reactor::WaitPolicy;
+use ringlog_reactor::units::parse_duration;
 
 /// The default time for `spin`, which is longer than a synced write.
 const SPIN: Duration = Duration::from_micros(200);
@@ -32,13 +32,13 @@ impl FromStr for Wait {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Wait, String> {
-        match text {
+        match text.trim().to_lowercase().as_str() {
+            "block" => Ok(Wait::Block),
             "spin" => Ok(Wait::Spin(SPIN)),
             // Broker and echo server share a core. If one of them never slept, the other could not run.
             "busy" => Err("`busy` blocks the core that broker and echo server share: use `spin`".into()),
-            _ => match parse_wait(text) {
-                Ok(WaitPolicy::Block) => Ok(Wait::Block),
-                Ok(WaitPolicy::Spin(limit)) => Ok(Wait::Spin(limit)),
+            other => match other.strip_prefix("spin:").map(parse_duration) {
+                Some(Ok(limit)) => Ok(Wait::Spin(limit)),
                 _ => Err("use `block`, `spin`, or `spin:50us`".into()),
             },
         }

@@ -87,7 +87,7 @@ pub struct OtherCoreCase<'a> {
 
 impl<'a> OtherCoreCase<'a> {
     pub fn start(world: &'a World) -> Result<Self, Failure> {
-        let broker = Server::for_kafka_with(&world.fresh_folder(), world.wait, &["--shards", "2"])?;
+        let broker = Server::for_kafka_with(&world.fresh_folder(), world.wait, &["--cores", "2"])?;
         let mut connection = Connection::open(broker.address)?;
         connection.create_topic("kafka", 1, Ack::Memory)?;
         let (_, metadata): (_, MetadataReply) =

@@ -3,7 +3,7 @@
 //!
 //! The clients use TLS and PLAIN, which costs the broker the most: it hashes the password itself.
 
-use std::ffi::OsStr;
+use std::ffi::OsString;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::RwLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -48,11 +48,9 @@ impl Secured {
         let own = nodes.issue("node", &["127.0.0.1"]);
         let for_nodes = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         let flags = format!(
-            "--wait {} --node 1 --cluster {for_nodes} --tls optional --authentication optional --super-users ANONYMOUS",
-            world.wait
+            "--node 1 --cluster {for_nodes} --tls optional --authentication optional --super-users ANONYMOUS"
         );
-        let mut arguments = vec!["serve".into(), data.clone().into_os_string()];
-        arguments.extend(flags.split(' ').map(Into::into));
+        let mut arguments = Vec::from_iter(flags.split(' ').map(OsString::from));
         for (flag, contents) in [
             ("--tls-cert", &*clients.issue("broker", &["127.0.0.1"])),
             ("--peer-cert", &own),
@@ -64,7 +62,7 @@ impl Secured {
             arguments.extend([flag.into(), file.into_os_string()]);
         }
         Ok(Secured {
-            broker: Server::start(arguments.iter().map(OsStr::new))?,
+            broker: Server::broker_with(&data, world.wait, arguments)?,
             for_nodes,
             client: TlsClient::new(&clients.pem(), None)?,
             node: TlsClient::new(&nodes.pem(), Some(&own))?,

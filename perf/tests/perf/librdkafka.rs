@@ -1,10 +1,8 @@
 //! A broker in a process of its own, killed while librdkafka writes to it. This needs the feature `kafka`,
 //! which builds a large library in C.
 
-use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
@@ -12,35 +10,15 @@ use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{Consumer, StreamConsumer};
 use rdkafka::message::{Header, Headers, Message, OwnedHeaders};
 use rdkafka::producer::{FutureProducer, FutureRecord, Producer};
+use ringlog_processes::{BrokerProcess, broker_binary, serve};
 
 const RECORDS: usize = 5_000;
 const WITHIN: Duration = Duration::from_secs(60);
 
-struct Broker(Child);
-
-impl Broker {
-    fn start(data: &Path, kafka: SocketAddr) -> Broker {
-        let mut broker = Command::new(env!("CARGO_BIN_EXE_ringlog-perf"))
-            .arg("serve")
-            .arg(data)
-            .args(["--wait", "block", "--kafka-ports", "one", "--kafka-listen", &kafka.to_string()])
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("the broker can be started");
-        let mut address = String::new();
-        let stdout = broker.stdout.take().expect("it is piped");
-        BufReader::new(stdout).read_line(&mut address).expect("it prints its address");
-        assert!(!address.is_empty(), "the broker has not started");
-        Broker(broker)
-    }
-}
-
-/// SIGKILL.
-impl Drop for Broker {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+fn start(data: &Path, kafka: SocketAddr) -> BrokerProcess {
+    let binary = broker_binary(env!("CARGO_BIN_EXE_ringlog-perf").as_ref()).expect("the broker's binary");
+    let flags = ["--cores", "1", "--kafka-listen", &kafka.to_string()];
+    BrokerProcess::start(serve(&binary, data).args(flags)).expect("the broker starts")
 }
 
 #[test]
@@ -52,7 +30,7 @@ fn what_librdkafka_writes_is_there_once_although_the_broker_is_killed() {
 async fn write_and_read() {
     let data = tempfile::tempdir().expect("a folder");
     let kafka = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a free port");
-    let mut broker = Broker::start(data.path(), kafka);
+    let mut broker = start(data.path(), kafka);
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", kafka.to_string());
     let admin: AdminClient<_> = config.create().expect("a client");
@@ -67,7 +45,7 @@ async fn write_and_read() {
     for number in 0..RECORDS {
         if number % 1_000 == 500 {
             drop(broker);
-            broker = Broker::start(data.path(), kafka);
+            broker = start(data.path(), kafka);
         }
         let (key, value) = (number.to_string(), format!("value {number}"));
         let headers = OwnedHeaders::new().insert(Header { key: "number", value: Some(&key) });

@@ -124,7 +124,6 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             "ringlog-replication",
             "ringlog-storage",
             "ringlog-client",
-            "ringlog",
             "ringlog-loadgen",
         ],
     ),
