@@ -93,7 +93,8 @@ fn a_transfer_is_made_once_whatever_is_killed() {
             cluster.brokers[node - 1] = Some(Running::spawn(&mut cluster.serve(node)));
             cluster.wait_until("healthy");
         }
-        let read = patiently(|_| {
+        let read = patiently(|wait| {
+            thread::sleep(10 * wait);
             let arguments = ["consume", "accounts", "--committed", "--until-end"];
             let read = run(&mut cluster.ringlog(&arguments)).text().to_owned();
             (read.lines().count() >= 2 * orders).then_some(read)

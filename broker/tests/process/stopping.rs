@@ -8,7 +8,9 @@ use std::sync::mpsc::Receiver;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::helpers::{Broker, PATIENCE, Running, folder, run, run_with_input};
+use rustix::io::ioctl_fionread;
+
+use super::helpers::{Broker, PATIENCE, Running, folder, patiently, run, run_with_input};
 
 #[test]
 fn a_signal_sends_and_awaits_what_was_read() {
@@ -21,9 +23,10 @@ fn a_signal_sends_and_awaits_what_was_read() {
         let mut input = producer.child.stdin.take().expect("it is piped");
         // An incomplete line is not a record.
         input.write_all(b"one\ntwo\nthr").expect("it reads");
-        // The records linger, so nothing shows that the lines were read. An earlier signal would leave lines
-        // out.
-        thread::sleep(Duration::from_secs(2));
+        // An earlier signal would leave lines out. The records linger, so only the pipe shows any progress.
+        let is_read = || ioctl_fionread(&input).expect("it is a pipe") == 0;
+        patiently(|_| is_read().then_some(())).expect("it reads");
+        thread::sleep(Duration::from_secs(1));
         producer.signal(signal);
         let ran = producer.finish().code(code);
         assert!(ran.stderr.contains(&format!("stopped by SIG{signal}")), "{}", ran.stderr);

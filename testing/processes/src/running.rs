@@ -106,13 +106,7 @@ impl Running {
     pub fn finish(mut self) -> Ran {
         let stdout = drain(self.child.stdout.take());
         let stderr = drain(self.child.stderr.take());
-        let status = patiently(|wait| {
-            let status = self.child.try_wait().expect("a child can be waited for");
-            if status.is_none() {
-                thread::sleep(wait / 4);
-            }
-            status
-        });
+        let status = patiently(|_| self.child.try_wait().expect("a child can be waited for"));
         if status.is_none() {
             let _ = self.child.kill();
         }

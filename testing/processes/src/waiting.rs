@@ -1,7 +1,8 @@
 //! Waits with a time limit.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 /// Far above the normal time of any step, so that only a hang reaches it.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -10,7 +11,17 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 /// the whole machine is paused, only one call fails and not the whole wait.
 pub fn patiently<T>(mut look: impl FnMut(Duration) -> Option<T>) -> Option<T> {
     const LOOK: Duration = Duration::from_millis(20);
-    (0..PATIENCE.as_millis() / LOOK.as_millis()).find_map(|_| look(LOOK))
+    let mut left = PATIENCE;
+    while !left.is_zero() {
+        let begun = Instant::now();
+        if let Some(found) = look(LOOK) {
+            return Some(found);
+        }
+        // Without a pause, a call that returns at once would take the CPU from the process that it waits for.
+        thread::sleep((LOOK / 4).saturating_sub(begun.elapsed()));
+        left = left.saturating_sub(begun.elapsed().min(LOOK));
+    }
+    None
 }
 
 /// The next message; `None` if all senders are dropped.

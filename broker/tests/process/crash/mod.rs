@@ -32,8 +32,8 @@ use topics::TOPICS;
 /// After this many cycles, everything is read again, and not only the new records.
 const REREAD_EVERY: u64 = 25;
 /// Ports that the kernel does not use for clients. Otherwise a client that reconnects while the broker is
-/// down could get its own port, and connect to itself.
-const PORTS: std::ops::Range<u64> = 12_000..30_000;
+/// down could get its own port, and connect to itself. Those from 20,000 on belong to `free_port`.
+const PORTS: std::ops::Range<u64> = 12_000..20_000;
 
 #[test]
 fn what_was_acknowledged_outlives_every_kill() {
