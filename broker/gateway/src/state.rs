@@ -17,6 +17,7 @@ use ringlog_broker_base::net::reassembly_budget::ReassemblyBudget;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_engine::ops::access::{Allowed, Subject, allows};
+use ringlog_broker_engine::ops::gateways::map_of;
 use ringlog_broker_engine::ops::permissions::Action;
 use ringlog_broker_engine::ops::{gateways, inner_client, topics};
 use ringlog_broker_engine::shard::state::Shard;
@@ -121,7 +122,7 @@ impl Gateway {
         partitions: u32,
         settings: &[(&str, &str)],
     ) -> Result<Arc<Topic>, Refusal> {
-        let config = settings.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
+        let config = map_of(settings.iter().map(|(key, value)| (key.to_string(), value.to_string())));
         let request = NewTopic { name: name.to_owned(), partitions, config, nodes: Vec::new() };
         Ok(topics::provide(&self.shard, self.as_node(request)).await?)
     }

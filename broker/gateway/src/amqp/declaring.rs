@@ -1,5 +1,6 @@
 //! The methods of exchanges and queues.
 
+use ringlog_broker_engine::ops::gateways::map_of;
 use ringlog_broker_engine::ops::permissions::to;
 
 use crate::amqp::channel::Channel;
@@ -95,7 +96,7 @@ fn kind_of(name: &str) -> Result<Kind, Exception> {
 
 fn binding(vhost: &Vhost, from: &str, to: Destination, key: String, arguments: Table) -> Binding {
     let text = |value: &Value| as_text(value).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let arguments = arguments.0.into_iter().map(|(name, value)| (name, text(&value))).collect();
+    let arguments = map_of(arguments.0.into_iter().map(|(name, value)| (name, text(&value))));
     Binding { from: vhost.full(from), to, key, arguments }
 }
 

@@ -1,10 +1,10 @@
 //! The topics of MQTT as this core reads and writes them.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use futures_util::future::{join_all, try_join_all};
+use ringlog_broker_engine::ops::gateways::set_of;
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_client::Record;
 use ringlog_protocol::internal_topics::{MQTT_RETAINED_TOPIC, MQTT_SESSIONS_TOPIC};
@@ -65,7 +65,7 @@ impl Hub {
             .flatten()
             .map(|(_, topic)| topic.as_str());
         let mut logs = Vec::new();
-        for name in BTreeSet::from_iter(mapped.chain([DEFAULT_MQTT_TOPIC])) {
+        for name in set_of(mapped.chain([DEFAULT_MQTT_TOPIC])) {
             let topic = gateway
                 .provide_topic(name, PARTITIONS, &[("retention.ms", "86400000"), LARGEST_BATCH])
                 .await?;

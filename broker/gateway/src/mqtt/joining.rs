@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures_util::future::try_join_all;
-use ringlog_broker_engine::ops::gateways::Run;
+use ringlog_broker_engine::ops::gateways::{Run, map_of};
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{timeout, wall_clock_ms};
 
@@ -155,7 +155,7 @@ async fn resume(
             .zip(&returned_at)
             .map(|(lane, live)| lane.offset_in(&next).map_or(*live, |own| own.min(*live))),
     );
-    let by_source = BTreeMap::from_iter(open.iter().map(|(id, source)| (source.clone(), *id)));
+    let by_source = map_of(open.iter().map(|(id, source)| (source.clone(), *id)));
     let mut has_filters = false;
     for (filter, one) in all.iter().filter(|(filter, _)| shares::parts_of(filter).is_none()) {
         feed.subscribe(filter, inbox, Rc::clone(&one.subscription));
@@ -193,8 +193,8 @@ async fn resume(
     session.subscriptions.replace(all);
     session
         .open
-        .replace(open.into_iter().map(|(id, source)| (id, Open { source, qos: 0, job: None })).collect());
-    session.received.replace(received.into_iter().map(|id| (id, true)).collect());
+        .replace(map_of(open.into_iter().map(|(id, source)| (id, Open { source, qos: 0, job: None }))));
+    session.received.replace(map_of(received.into_iter().map(|id| (id, true))));
     Ok(())
 }
 

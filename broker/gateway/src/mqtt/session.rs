@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use ringlog_broker_engine::ops::gateways::map_of;
 use ringlog_client::Job;
 use ringlog_reactor::{Instant, Notify, Task};
 
@@ -157,20 +158,20 @@ impl Session {
     /// The entry of the session as it is now. Of a session that ends with its connection, other nodes need
     /// only the filters.
     pub fn snapshot(&self) -> Entry {
-        let subscriptions = self
-            .subscriptions
-            .borrow()
-            .iter()
-            .map(|(filter, one)| (filter.clone(), Subscription::clone(&one.subscription)))
-            .collect();
+        let subscriptions = map_of(
+            self.subscriptions
+                .borrow()
+                .iter()
+                .map(|(filter, one)| (filter.clone(), Subscription::clone(&one.subscription))),
+        );
         let mut state = State { subscriptions, ..State::default() };
         if self.is_persistent() {
             let open = self.open.borrow();
-            state.open = open
-                .iter()
-                .filter(|(_, open)| open.source != Source::Share)
-                .map(|(id, open)| (*id, open.source.clone()))
-                .collect();
+            state.open = map_of(
+                open.iter()
+                    .filter(|(_, open)| open.source != Source::Share)
+                    .map(|(id, open)| (*id, open.source.clone())),
+            );
             state.received = self
                 .received
                 .borrow()
@@ -178,12 +179,9 @@ impl Session {
                 .filter(|(_, is_stored)| **is_stored)
                 .map(|(id, _)| *id)
                 .collect();
-            state.searches = self
-                .searches
-                .borrow()
-                .iter()
-                .map(|search| (search.filter.clone(), search.after.clone()))
-                .collect();
+            state.searches = map_of(
+                self.searches.borrow().iter().map(|search| (search.filter.clone(), search.after.clone())),
+            );
             (state.next, state.is_idle) = (self.hub.feed.positions(self.next()), self.is_idle());
         }
         Entry { epoch: self.hold.epoch.get(), state: Some(state), ..self.entry.borrow().clone() }

@@ -15,7 +15,7 @@ use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::{QUEUE_NAME, RETENTION_CONSUMED, RETENTION_QUEUES};
 use ringlog_broker_base::security::typed_acls::EXCHANGE_PREFIX;
 use ringlog_broker_engine::ops::entries::{self, Entries, catch_up};
-use ringlog_broker_engine::ops::gateways::Run;
+use ringlog_broker_engine::ops::gateways::{Run, map_of};
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::ops::permissions::{Action, to};
 use ringlog_broker_engine::queues::declared::{self, Measure};
@@ -180,7 +180,7 @@ impl Gateway {
         let topic = self.provide_consumed_topic(AMQP_DEAD_TOPIC, (AMQP_DEAD_TOPIC, 1, "disk")).await?;
         let settings = [(DELIVERIES, "-1"), (SINGLE_ACTIVE, "true")]
             .map(|(key, value)| (key.to_owned(), value.to_owned()));
-        Ok(declared::create(&self.shard, self.as_node(topic), BTreeMap::new(), settings.into()).await?)
+        Ok(declared::create(&self.shard, self.as_node(topic), BTreeMap::new(), map_of(settings)).await?)
     }
 }
 
@@ -200,7 +200,7 @@ fn settings_of_group(options: &Options) -> (BTreeMap<String, String>, BTreeMap<S
         (TTL_HEADER, EXPIRATION.to_owned()),
     ];
     let wanted = wanted.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
-    (wanted.collect(), usual.map(|(key, value)| (key.to_owned(), value)).into())
+    (map_of(wanted), map_of(usual.map(|(key, value)| (key.to_owned(), value))))
 }
 
 impl RoutingContext<'_> {

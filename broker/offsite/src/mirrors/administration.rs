@@ -16,6 +16,7 @@ use ringlog_protocol::messages::{
     MirrorAction, MirrorSpec, MirrorStage, MirrorState, MirroredPartition, MirroredTopic,
 };
 use ringlog_reactor::{boxed, timeout};
+use ringlog_replication::collections::map_of;
 use ringlog_replication::levels;
 
 use super::definition::{Mirror, check};
@@ -156,7 +157,7 @@ async fn created(shard: &Shard, name: &str, spec: MirrorSpec) -> Result<Mirror, 
 async fn tried(shard: &Shard, mirror: Mirror, is_new: bool) -> Result<Mirror, TopicError> {
     check(&mirror.name, &mirror.spec).map_err(TopicError::Config)?;
     if shard.replicas().is_none() {
-        check_alone(&mirror.spec.settings.iter().cloned().collect())?;
+        check_alone(&map_of(mirror.spec.settings.iter().cloned()))?;
     }
     let mut source = Source::new(shard, &mirror);
     let planned =

@@ -1,6 +1,5 @@
 //! A mirror as the settings of the cluster have it.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use regex::Regex;
@@ -13,6 +12,7 @@ use ringlog_broker_engine::shard::entries::{Entry, Keys, Parsed, Table, Unreadab
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{MirrorSpec, MirrorStage};
 use ringlog_replication::cluster::settings::{MIRRORS, mirror_key};
+use ringlog_replication::collections::map_of;
 use serde::{Deserialize, Serialize};
 
 /// A mirror as the settings of the cluster have it, in JSON.
@@ -145,7 +145,7 @@ pub fn check(name: &str, spec: &MirrorSpec) -> Result<(), String> {
         );
     }
     pattern(&spec.topics).and(pattern(&spec.groups))?;
-    let settings = BTreeMap::from_iter(spec.settings.iter().cloned());
+    let settings = map_of(spec.settings.iter().cloned());
     if let Some(key) = settings.keys().find(|key| is_of_mirror(key)) {
         return Err(format!("the mirror sets `{key}` itself"));
     }

@@ -1,7 +1,7 @@
 //! The part of a mirror that each shard runs: it finds the partitions that it leads, and sends one fetch at a
 //! time to each broker of the source, for all of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -21,6 +21,7 @@ use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, Uuid};
 use ringlog_protocol::messages::MirrorStage;
 use ringlog_reactor::{Instant, Task, now, sleep, spawn, timeout, yield_now};
+use ringlog_replication::collections::{map_of, set_of};
 
 use super::copy::{Copy, Fetched, SourceLeader};
 use super::link::{Link, check};
@@ -103,10 +104,10 @@ pub async fn find_leaders(run: Rc<Run>) {
         let is_due = looked_at.is_none_or(|at| now() - at >= MIRROR_LOOKS_EVERY);
         if copies.iter().any(|copy| copy.needs_leader() || is_due && copy.leader().is_some()) {
             looked_at = Some(now());
-            let names = BTreeSet::from_iter(copies.iter().map(|copy| copy.topic.name.as_str()));
+            let names = set_of(copies.iter().map(|copy| copy.topic.name.as_str()));
             match source.metadata(Some(names.into_iter().collect())).await {
                 Ok(found) => {
-                    let by_name = BTreeMap::from_iter(
+                    let by_name = map_of(
                         found.topics.iter().filter_map(|topic| Some((topic.name.as_ref()?.as_str(), topic))),
                     );
                     copies
@@ -117,7 +118,7 @@ pub async fn find_leaders(run: Rc<Run>) {
             }
         }
         fetchers.retain(|_, task| !task.is_finished());
-        for broker in BTreeSet::from_iter(copies.iter().filter_map(|copy| Some(copy.leader()?.broker))) {
+        for broker in set_of(copies.iter().filter_map(|copy| Some(copy.leader()?.broker))) {
             let Some(address) = source.brokers.get(&broker) else { continue };
             // Two tasks must never write to one log, so the task for a new address waits for the end of the
             // old task.
@@ -233,7 +234,7 @@ async fn fetch(
     check(reply.error_code)?;
     // Without this wait, followers would fall back until they leave the in-sync set.
     let _committed_or_elapsed = timeout(MIRROR_RETRY_AFTER, committed(std::mem::take(uncommitted))).await;
-    let mut open = BTreeMap::from_iter(
+    let mut open = map_of(
         asked.iter().map(|one| ((key(&one.copy.topic.name, one.leader.topic), one.copy.partition()), one)),
     );
     let mut out_of_range = Vec::new();

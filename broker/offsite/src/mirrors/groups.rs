@@ -25,6 +25,7 @@ use ringlog_kafka::messages::{ListGroupsRequest, OffsetFetchRequest};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::MirrorStage;
 use ringlog_reactor::{sleep, wall_clock_ms};
+use ringlog_replication::collections::{map_of, set_of};
 use ringlog_storage::PartitionId;
 
 use super::definition::pattern;
@@ -81,7 +82,7 @@ pub async fn follow(run: Rc<Run>) {
         let all = all.flat_map(|topic| {
             (0..topic.partitions).map(move |partition| PartitionId { topic: topic.id, partition })
         });
-        let logs = BTreeSet::from_iter(all.filter(|id| !is_elsewhere(&run.shard, *id)));
+        let logs = set_of(all.filter(|id| !is_elsewhere(&run.shard, *id)));
         let (found, mut problems) = read(&run, &mut source, &logs).await;
         let groups_before = before.as_ref().map(|before: &Found| &before.groups);
         problems.extend(store(&run, &found.groups, groups_before, &mut stored).await);
@@ -129,7 +130,7 @@ async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (
                     .filter(|copy| is_recreated(copy, topic.topic_id))
                     .map(|copy| copy.id)
             };
-            let recreated = BTreeSet::from_iter(known.topics.iter().filter_map(recreated));
+            let recreated = set_of(known.topics.iter().filter_map(recreated));
             found
                 .groups
                 .values_mut()
@@ -207,7 +208,7 @@ async fn read_at(
 async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mut ByGroup) -> Vec<String> {
     stored.retain(|name, _| found.contains_key(name));
     let changed = Vec::from_iter(found.iter().filter(|(name, offsets)| stored.get(*name) != Some(offsets)));
-    let ids = BTreeSet::from_iter(changed.iter().flat_map(|(_, offsets)| offsets.keys().copied()));
+    let ids = set_of(changed.iter().flat_map(|(_, offsets)| offsets.keys().copied()));
     let ends = ends(ByBroker, &run.shard, ids.into_iter()).await;
     let mut problems = Vec::new();
     for (name, offsets) in changed.into_iter().take_while(|_| run.is_current()) {
@@ -215,7 +216,7 @@ async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mu
             let end = *ends.get(id)?;
             Some((*id, (end.min(*offset), metadata.clone())))
         };
-        let new = Offsets::from_iter(offsets.iter().filter_map(within_copy));
+        let new = map_of(offsets.iter().filter_map(within_copy));
         let is_complete = new.len() == offsets.len();
         let is_renewed = |id: &PartitionId| {
             before.and_then(|all| all.get(name)?.get(id)).is_some_and(|old| *old != offsets[id])
@@ -240,7 +241,7 @@ async fn store_one(
     let place = |id: &PartitionId| {
         Some((run.shard.topics().borrow().find(id.topic)?.name.clone(), id.partition as i32))
     };
-    let renewed = BTreeSet::from_iter(offsets.keys().filter(|id| is_renewed(id)).filter_map(place));
+    let renewed = set_of(offsets.keys().filter(|id| is_renewed(id)).filter_map(place));
     let committed = |(id, (offset, metadata)): (&PartitionId, &(i64, String))| {
         let place = place(id)?;
         let topic = uuid_of(id.topic);

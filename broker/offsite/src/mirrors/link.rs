@@ -12,6 +12,7 @@ use ringlog_kafka::client::{checked_reply, request_of};
 use ringlog_kafka::messages::{ApiKey, ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 use ringlog_kafka::protocol::Request;
 use ringlog_reactor::{Workers, timeout};
+use ringlog_replication::collections::map_of;
 use ringlog_security::sasl::{Mechanism, scram};
 
 use super::properties::{Entry, Login};
@@ -56,7 +57,7 @@ impl Link {
                 format!("{why}; is this its port for Kafka's clients, and does it need TLS or a client certificate (--properties)?")
             })?;
             link.versions =
-                known.api_keys.iter().map(|one| (one.api_key, one.min_version..=one.max_version)).collect();
+                map_of(known.api_keys.iter().map(|one| (one.api_key, one.min_version..=one.max_version)));
             if let Some(login) = &entry.login {
                 link.log_in(login)
                     .await

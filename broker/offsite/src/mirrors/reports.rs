@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::boxed;
+use ringlog_replication::collections::{map_of, set_of};
 use ringlog_replication::report::NodeRequest;
 
 use super::definition::Mirror;
@@ -58,10 +59,10 @@ impl Reports {
 
     /// The progress of each partition, by the id of the topic and the number of the partition.
     pub fn partitions<'a>(&'a self, mirror: &'a Mirror) -> BTreeMap<(u64, u32), &'a PartitionProgress> {
-        self.of(mirror).flat_map(|one| &one.partitions).map(|one| ((one.topic, one.partition), one)).collect()
+        map_of(self.of(mirror).flat_map(|one| &one.partitions).map(|one| ((one.topic, one.partition), one)))
     }
 
     pub fn problems<'a>(&'a self, mirror: &'a Mirror) -> BTreeSet<&'a String> {
-        self.of(mirror).flat_map(|one| &one.problems).collect()
+        set_of(self.of(mirror).flat_map(|one| &one.problems))
     }
 }

@@ -20,6 +20,7 @@ use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
 use ringlog_kafka::reply::text;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::yield_now;
+use ringlog_replication::collections::map_of;
 use ringlog_storage::PartitionId;
 
 use super::definition::{Mirror, pattern};
@@ -112,7 +113,7 @@ impl Plan {
         keep_copied_queues(&mut wanted, mirror)?;
         wanted.extend(mirror.spec.settings.iter().cloned());
         let Some(here) = named(shard, &name) else {
-            let config = differing(&Settings::new(), wanted, mirror).chain(marks).collect();
+            let config = map_of(differing(&Settings::new(), wanted, mirror).chain(marks));
             self.create.push(NewTopic { name, partitions, config, nodes: Vec::new() });
             return Ok(());
         };
@@ -248,9 +249,9 @@ async fn settings_of(
         let settings = found.configs.iter().filter(|one| keys.contains(&one.name));
         let settings = settings
             .filter_map(|one| Some((one.name.to_string(), within_limits(&one.name, one.value.as_ref()?))));
-        (found.resource_name.to_string(), check(found.error_code).map(|()| settings.collect()))
+        (found.resource_name.to_string(), check(found.error_code).map(|()| map_of(settings)))
     });
-    Ok(results.collect())
+    Ok(map_of(results))
 }
 
 /// The nearest value that a topic can have here.

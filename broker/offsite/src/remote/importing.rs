@@ -6,7 +6,7 @@
 //! Invariant: the next leader can go on at any offset, because each step looks at the end of the log. Tested
 //! by `a_restore_goes_on_whichever_nodes_and_calls_fail`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -33,6 +33,7 @@ use ringlog_remote::objects::Objects;
 use ringlog_remote::pack::{Batch, Block, read_blocks};
 use ringlog_remote::point::{LogRow, Point, Row};
 use ringlog_remote::segments::Walk;
+use ringlog_replication::collections::set_of;
 use ringlog_storage::{PartitionId, RemotePart};
 
 use super::entries::Restore;
@@ -166,8 +167,7 @@ impl<'a> Round<'a> {
         let is_compacted = |topic: &&ringlog_remote::point::Topic| {
             partition_config(&topic.config).is_ok_and(|config| config.compaction.is_some())
         };
-        let compacted =
-            BTreeSet::from_iter(self.point.topics.iter().filter(is_compacted).map(|topic| topic.id));
+        let compacted = set_of(self.point.topics.iter().filter(is_compacted).map(|topic| topic.id));
         let mut logs = BTreeMap::new();
         let mut rows = Vec::new();
         let mut complete = Vec::new();
@@ -182,7 +182,7 @@ impl<'a> Round<'a> {
             }
         }
         let mut failures = self.records(&logs).await;
-        let failed = BTreeSet::from_iter(failures.iter().map(|(id, _)| id.map(PartitionId::records)));
+        let failed = set_of(failures.iter().map(|(id, _)| id.map(PartitionId::records)));
         rows.retain(|(row, _)| !failed.contains(&None) && !failed.contains(&Some(row.id())));
         match self.finish(&rows, &logs).await {
             Ok(finished) => complete.extend(finished),

@@ -27,6 +27,7 @@ use ringlog_remote::homes;
 use ringlog_remote::names::PointName;
 use ringlog_remote::point::{self, Point, Row, Share};
 use ringlog_replication::cluster::settings::ROUTING;
+use ringlog_replication::collections::{map_of, set_of};
 use ringlog_storage::PartitionId;
 
 use super::entries::{Entry, LastPoint, replace};
@@ -135,10 +136,10 @@ fn metadata(shard: &Shard) -> Point {
         .map(|(name, group)| (name.to_string(), serde_json::to_value(&**group).expect("it is plain data")));
     Point {
         topics: topics.collect(),
-        groups: groups.collect(),
+        groups: map_of(groups),
         access: shard.decider().with_access(Clone::clone),
         routing: shard.with_settings(ByBroker, |all| {
-            all.under(ROUTING).map(|(key, value)| (key.to_owned(), value.clone())).collect()
+            map_of(all.under(ROUTING).map(|(key, value)| (key.to_owned(), value.clone())))
         }),
         ..Point::default()
     }
@@ -189,8 +190,7 @@ async fn gather(
         let leads = |(partition, epoch): &(u32, i32)| {
             is_leader(shard, PartitionId { topic: groups.id, partition: *partition }, *epoch)
         };
-        let logs =
-            BTreeSet::from_iter(coordinators.into_iter().filter(leads).map(|(partition, _)| partition));
+        let logs = set_of(coordinators.into_iter().filter(leads).map(|(partition, _)| partition));
         gathered.offsets.extend(
             offsets.into_iter().filter(|(name, _)| logs.contains(&partition_of(name, groups.partitions))),
         );
@@ -209,7 +209,7 @@ async fn complete(
 ) -> Result<(), String> {
     let shard = &link.shard;
     let mut turn = Turn::default();
-    let counts = BTreeMap::from_iter(before.iter().map(|topic| (topic.id, topic.partitions)));
+    let counts = map_of(before.iter().map(|topic| (topic.id, topic.partitions)));
     let restoring = point.topics.extract_if(.., |topic| topic.config.contains_key(RESTORED_FROM)).count();
     let mut rows = BTreeMap::new();
     let mut missing = Vec::new();

@@ -21,6 +21,7 @@ use ringlog_remote::names::{Listed, PointName};
 use ringlog_remote::objects::Objects;
 use ringlog_remote::point::{Point, Topic};
 use ringlog_remote::{collector, homes};
+use ringlog_replication::collections::map_of;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
 use super::preparation::{fits, may_take_over, new_topics, unfinished};
@@ -322,7 +323,7 @@ fn notes(
     (restore, point): (&Restore, &Point),
 ) -> Vec<String> {
     let new = new_topics(shard, restore, point);
-    let old = BTreeMap::from_iter(point.topics.iter().map(|topic| (topic.id.to_string(), topic)));
+    let old = map_of(point.topics.iter().map(|topic| (topic.id.to_string(), topic)));
     let pairs = Vec::from_iter(new.iter().map(|new| (new, old[&new.config[RESTORED_FROM]])));
     let those = |message: &str, is_meant: &dyn Fn(&NewTopic, &Topic) -> bool| {
         about(pairs.iter().filter(|(new, old)| is_meant(new, old)).map(|(new, _)| &new.name), message)

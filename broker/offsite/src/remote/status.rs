@@ -14,6 +14,7 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteSpec, RemoteStatus, RemoteTopic, RestoreProgress, StoreAddress};
 use ringlog_reactor::boxed;
 use ringlog_remote::address::Address;
+use ringlog_replication::collections::set_of;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore};
 use super::preparation::{left_of, unfinished};
@@ -41,8 +42,7 @@ pub async fn describe(
     let shown = |message: &String| without_hidden_topics(message, may_see);
     let progress = |restore: Restore| {
         let topics = unfinished(shard);
-        let obstacles =
-            BTreeSet::from_iter(reports.iter().flat_map(|(_, report)| &report.imported.obstacles));
+        let obstacles = set_of(reports.iter().flat_map(|(_, report)| &report.imported.obstacles));
         RestoreProgress {
             point_ms: restore.point.2,
             topics: topics.len() as u32,

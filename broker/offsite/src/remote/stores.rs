@@ -7,8 +7,6 @@
 //!
 //! Tested by `a_store_that_cannot_work_is_refused_with_its_cause`.
 
-use std::collections::BTreeSet;
-
 use ringlog_broker_base::metadata::remote_config::{check_limits, is_copied, is_restorable};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::partition_config;
@@ -22,6 +20,7 @@ use ringlog_remote::bucket::Error;
 use ringlog_remote::homes;
 use ringlog_remote::objects::Objects;
 use ringlog_remote::point::Point;
+use ringlog_replication::collections::set_of;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
 use super::registry::{Remote, all_topics};
@@ -237,7 +236,7 @@ async fn of_others(
 
 /// A sentence about some topics, if there are any.
 pub fn about<'a>(names: impl Iterator<Item = &'a String>, message: &str) -> Option<String> {
-    let names = Vec::from_iter(BTreeSet::from_iter(names.map(String::as_str)));
+    let names = Vec::from_iter(set_of(names.map(String::as_str)));
     let (named, more) = names.split_at(names.len().min(NAMED_TOPICS));
     let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
     (!names.is_empty()).then(|| format!("{message}: {}{more}", named.join(", ")))
