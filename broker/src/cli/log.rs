@@ -43,7 +43,7 @@ pub fn to_stderr(serves: bool) {
     }
 }
 
-/// Translates a filter for the modules of `ringlog_broker` that are in other crates now.
+/// Translates a filter that names modules by their paths in earlier versions.
 fn with_todays_modules(filter: &str) -> String {
     let moved = [
         ("base::", "config health limits metadata meters net security"),
@@ -53,9 +53,18 @@ fn with_todays_modules(filter: &str) -> String {
     ];
     let modules =
         moved.iter().flat_map(|(package, modules)| modules.split(' ').map(move |module| (package, module)));
-    modules.fold(filter.to_owned(), |filter, (package, module)| {
+    let in_crates = modules.fold(filter.to_owned(), |filter, (package, module)| {
         filter.replace(&format!("ringlog_broker::{module}"), &format!("ringlog_broker_{package}{module}"))
-    })
+    });
+    let moved_again = [
+        ("ringlog_broker_cluster::control", "ringlog_broker_control"),
+        ("ringlog_broker_engine::mirrors", "ringlog_broker_offsite::mirrors"),
+        ("ringlog_broker_engine::remote", "ringlog_broker_offsite::remote"),
+        ("ringlog_broker_amqp", "ringlog_broker_gateway::amqp"),
+        ("ringlog_broker_mqtt", "ringlog_broker_gateway::mqtt"),
+        ("ringlog_broker_stomp", "ringlog_broker_gateway::stomp"),
+    ];
+    moved_again.iter().fold(in_crates, |filter, (earlier, today)| filter.replace(earlier, today))
 }
 
 /// Formats the message and the fields of an event, which may have text of clients, as a part of one line.
@@ -94,5 +103,9 @@ mod tests {
         let today =
             "ringlog_broker_cluster::replica::feed=debug,ringlog_broker_kafka=off,ringlog_broker::node=warn";
         assert_eq!(with_todays_modules(earlier), today);
+        assert_eq!(
+            with_todays_modules("ringlog_broker::control::quorum=debug,ringlog_broker_mqtt=off"),
+            "ringlog_broker_control::quorum=debug,ringlog_broker_gateway::mqtt=off"
+        );
     }
 }
