@@ -15,6 +15,7 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 use tracing::{info, warn};
 
 use super::failure::Failure;
+use super::version::{INSTALL, IS_QUICK_BUILD};
 use super::{service_files, service_manager};
 
 /// Run a broker
@@ -103,6 +104,9 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     info!("the data folder is {}", folder.display());
     if config.io == Backend::Epoll {
         info!("using epoll: {}", doctor::COST_OF_EPOLL);
+    }
+    if IS_QUICK_BUILD {
+        warn!("this quick build is not for production; `{INSTALL}` makes the optimized one");
     }
     let stage = Stage::default();
     service_manager::ask_for_time(&stage);

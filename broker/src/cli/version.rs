@@ -1,8 +1,13 @@
-//! The text of `ringlog --version`.
+//! The text of `ringlog --version`, and the kind of this build.
 
 use std::sync::LazyLock;
 
 use ringlog_replication::levels::NEWEST;
+
+/// Whether this is the build of `cargo run`, which optimizes only the path of a record.
+pub const IS_QUICK_BUILD: bool = cfg!(debug_assertions);
+/// How to get the build for production.
+pub const INSTALL: &str = "cargo install --locked --path broker";
 
 /// The version, the commit, and the newest level of a cluster that this binary knows. The variable
 /// `RINGLOG_COMMIT` of the build names the commit. No date: the same source always gives the same binary.

@@ -29,6 +29,7 @@ use ringlog_reactor::{Backend, probe, say, signal};
 
 use super::failure::Failure;
 use super::output::Output;
+use super::version::{INSTALL, IS_QUICK_BUILD};
 use source::Source;
 use workspace::Workspace;
 
@@ -270,6 +271,11 @@ impl Figures {
     fn write(mut self, out: &mut impl Write, file_system: &str) -> io::Result<()> {
         let Figures { shards, partitions, records, .. } = self;
         writeln!(out, "\n  broker      {shards} shards, {partitions} partitions, data on {file_system}")?;
+        if IS_QUICK_BUILD {
+            writeln!(out, "  build       quick, not for production; for that: {INSTALL}")?;
+        } else {
+            writeln!(out, "  build       release")?;
+        }
         writeln!(out, "  verified    every record was received once, in order and unchanged\n")?;
         writeln!(out, "At full speed ({} records: {}):", grouped(records), self.what)?;
         for (what, after) in [("acknowledged at `disk`", self.acked_after), ("received", self.received_after)]
