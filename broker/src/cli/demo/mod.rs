@@ -22,7 +22,8 @@ use ringlog_broker::config::{BrokerConfig, Cores};
 use ringlog_broker::doctor;
 use ringlog_broker::node::Node;
 use ringlog_client::{
-    Acked, Client, ConsumeError, ConsumedBatch, Consumer, Position, Producer, Record, block_on,
+    Acked, Client, ConsumeError, ConsumedBatch, Consumer, Delivery, Position, Producer, Record, TrySendError,
+    block_on,
 };
 use ringlog_reactor::units::{grouped, span};
 use ringlog_reactor::{Backend, probe, say, signal};
@@ -154,11 +155,19 @@ fn measure(node: &Node, args: &DemoArgs, source: &mut Source) -> Result<Figures,
 /// subscriber.
 fn send_one(producer: &Producer, reader: &mut Reader, line: Bytes) -> Result<(Duration, Duration), Failure> {
     let begin = Instant::now();
-    let delivery = block_on(producer.send(Record::new(line.clone()))).map_err(Failure::said)?;
-    let acked = delivery.wait().map_err(not_acked)?;
+    let acked = send(producer, line.clone())?.wait().map_err(not_acked)?;
     let acked_after = begin.elapsed();
     reader.expect(acked, line);
     Ok((acked_after, reader.receive_all()?.saturating_duration_since(begin)))
+}
+
+/// Waits only if the producer's buffer is full. In a quick build, this crate's copy of `block_on` is slow.
+fn send(producer: &Producer, line: Bytes) -> Result<Delivery, Failure> {
+    match producer.try_send(Record::new(line)) {
+        Ok(delivery) => Ok(delivery),
+        Err(TrySendError::Full(record)) => block_on(producer.send(record)).map_err(Failure::said),
+        Err(TrySendError::Refused(error)) => Err(Failure::said(error)),
+    }
 }
 
 fn not_acked(error: impl std::fmt::Display) -> Failure {
@@ -254,7 +263,7 @@ impl Figures {
         {
             bytes += line.len() + size_of::<Bytes>();
             self.bytes += line.len();
-            sent.push((block_on(producer.send(Record::new(line.clone()))).map_err(Failure::said)?, line));
+            sent.push((send(producer, line.clone())?, line));
         }
         if sent.is_empty() {
             return Ok(false);

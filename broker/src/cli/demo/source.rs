@@ -43,8 +43,11 @@ pub struct Source {
 
 enum Either {
     Given(Lines<Box<dyn Read>>),
-    /// The repository's text, and how many lines are left.
-    Own(Box<dyn Iterator<Item = Bytes>>),
+    /// The repository's text, which is in `kept`: how many lines are left, and the index of the next one.
+    Own {
+        left: u64,
+        next: usize,
+    },
 }
 
 impl Source {
@@ -61,11 +64,12 @@ impl Source {
         if let Some(input) = piped_input()? {
             return Ok(given("the lines of standard input".to_owned(), Box::new(input)));
         }
-        let lines = own_lines().cycle().take(usize::try_from(records).unwrap_or(usize::MAX));
+        let text = TEXT.iter().flat_map(|text| text.lines());
+        let kept = text.map(|line| Bytes::from_static(line.as_bytes())).collect();
         Ok(Source {
             name: "Ringlog's own text".to_owned(),
-            lines: Either::Own(Box::new(lines)),
-            kept: own_lines().collect(),
+            lines: Either::Own { left: records, next: 0 },
+            kept,
         })
     }
 
@@ -77,7 +81,13 @@ impl Source {
     /// The next line; `None` at the end.
     pub fn next_line(&mut self) -> Result<Option<Bytes>, Failure> {
         let lines = match &mut self.lines {
-            Either::Own(lines) => return Ok(lines.next()),
+            Either::Own { left: 0, .. } => return Ok(None),
+            Either::Own { left, next } => {
+                let line = self.kept[*next].clone();
+                *left -= 1;
+                *next = (*next + 1) % self.kept.len();
+                return Ok(Some(line));
+            }
             Either::Given(lines) => lines,
         };
         let line = lines.next_line();
@@ -97,10 +107,6 @@ impl Source {
         let empty = self.kept.is_empty().then(Bytes::new);
         self.kept.iter().cloned().chain(empty).cycle()
     }
-}
-
-fn own_lines() -> impl Iterator<Item = Bytes> + Clone {
-    TEXT.iter().flat_map(|text| text.lines()).map(|line| Bytes::from_static(line.as_bytes()))
 }
 
 /// Standard input, if it is a pipe, a socket or a file, and something comes from it.
