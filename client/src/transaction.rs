@@ -87,7 +87,7 @@ impl TransactionBuilder {
         self.take_over().await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn take_over(self) -> Result<Transaction, AdminError> {
         let Self { commands, id, timeout, batching } = self;
         check_name("a transactional id", &id)?;
@@ -169,7 +169,7 @@ impl Transaction {
         self.add_offsets(consumer).await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn add_offsets(&mut self, consumer: &mut GroupConsumer) -> Result<(), TransactionError> {
         self.settle().await?;
         let added = async {
@@ -208,7 +208,7 @@ impl Transaction {
     }
 
     /// Commits, unless another end was begun or records have failed.
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn finish(&mut self) -> Result<(), TransactionError> {
         let mut ending = match self.ending {
             Some(ending) => ending,
@@ -271,7 +271,7 @@ impl Transaction {
         Err(Refusal::by_client(ErrorCode::InvalidTransaction, reason).into())
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn give_up(&mut self) -> Result<(), AdminError> {
         self.ending = Some(Ending::Abort);
         self.producers.values().for_each(|producer| producer.failures().give_up());
@@ -296,7 +296,7 @@ impl Transaction {
         }
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn end(&mut self, is_commit: bool) -> Result<(), AdminError> {
         if !self.is_open {
             return Ok(());

@@ -52,7 +52,7 @@ impl Admin {
         self.ask_health().await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn ask_health(&self) -> Result<ClusterHealth, AdminError> {
         let work = |pool: Arc<Pool>| async move {
             let send = |connection: &Connection| {

@@ -14,7 +14,7 @@ use crate::platform::boxed;
 use crate::session::Reply;
 
 impl Admin {
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn ask_mirror(&self, name: &str, action: MirrorAction) -> Result<MirrorReply, AdminError> {
         let request = MirrorRequest { name: name.to_owned(), action };
         let work = |pool: Arc<Pool>| async move {

@@ -143,7 +143,7 @@ impl Admin {
     }
 
     /// What needs the nodes `together`. With `None`, what needs each single node.
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn needs(&self, together: Option<&[u32]>) -> Result<Vec<NodeRestart>, AdminError> {
         let topics = self.topics().await?;
         let cluster = self.cluster(None).await?;

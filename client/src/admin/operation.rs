@@ -97,7 +97,7 @@ fn operation_of(reply: OperateReply) -> ClusterOperation {
 }
 
 impl Admin {
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn operate(&self, request: Operate) -> Result<OperateReply, AdminError> {
         let work = |pool: Arc<Pool>| async move {
             let send = |connection: &Connection| {

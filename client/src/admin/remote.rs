@@ -36,7 +36,7 @@ impl Admin {
         self.ask_remote(request).await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn ask_remote(&self, request: RemoteRequest) -> Result<RemoteReply, AdminError> {
         let work = |pool: Arc<Pool>| async move {
             let send = |connection: &Connection| {

@@ -136,7 +136,7 @@ impl ConsumerBuilder {
         self.open().await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn open(self) -> Result<Consumer, OpenError> {
         let Self { commands, topic, mut plan } = self;
         if let Some(partitions) = &mut plan.partitions {

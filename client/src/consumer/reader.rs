@@ -188,7 +188,7 @@ impl Reader {
     }
 
     /// Goes on at another position. The end of the partition is looked up first, so that it is fixed.
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     pub async fn seek(&mut self, topic: &str, partition: u32, to: Position) -> Result<(), PartitionError> {
         self.with(|queues| queues.find(topic, partition))?;
         let to = match to.into() {
@@ -211,7 +211,7 @@ impl Reader {
     }
 
     /// Asks the brokers how many offsets each partition has after its position.
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     pub async fn lag(&self) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
         let lag_of = |(name, position): (TopicPartition, messages::Position)| async move {
             let at = self.position(&name.topic, name.partition).map_or(position, messages::Position::Offset);

@@ -9,7 +9,7 @@
 //! rings the doorbell.
 //!
 //! The crate that awaits a future compiles it. So each public function that sends a command awaits a private
-//! one with `#[boxed(Send)]`, and the crates of applications do not compile the command and its work again.
+//! one with `#[boxed(Send + Sync)]`, and the crates of applications do not compile the command and its work again.
 //!
 //! After fork(2), the child has no driver. So it does not wait for replies, and all its endpoints are closed.
 
@@ -73,7 +73,7 @@ pub(crate) enum Command {
 
 impl Command {
     /// A command that runs `work` as a task of the driver. `work` sends its reply itself.
-    pub fn request<F>(work: impl FnOnce(Arc<Pool>) -> F + Send + 'static) -> Command
+    pub fn request<F>(work: impl FnOnce(Arc<Pool>) -> F + Send + Sync + 'static) -> Command
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -82,7 +82,7 @@ impl Command {
 }
 
 /// Makes the future of a [`Command::Request`].
-pub(crate) struct Request(pub Box<dyn FnOnce(Arc<Pool>) -> BoxFuture<'static, ()> + Send>);
+pub(crate) struct Request(pub Box<dyn FnOnce(Arc<Pool>) -> BoxFuture<'static, ()> + Send + Sync>);
 
 impl fmt::Debug for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -149,7 +149,10 @@ impl CommandSender {
     }
 
     /// Runs `work` as a task of the driver, and returns its result. The task goes on if this is dropped.
-    pub async fn call<T, E, F>(&self, work: impl FnOnce(Arc<Pool>) -> F + Send + 'static) -> Result<T, E>
+    pub async fn call<T, E, F>(
+        &self,
+        work: impl FnOnce(Arc<Pool>) -> F + Send + Sync + 'static,
+    ) -> Result<T, E>
     where
         T: Send + 'static,
         E: From<ConnectError> + Send + 'static,

@@ -154,7 +154,7 @@ impl GroupBuilder {
         self.join().await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn join(self) -> Result<GroupConsumer, AdminError> {
         let Self { commands, mut plan, pattern, reset } = self;
         plan.pattern = check_topics(&plan.topics, pattern)

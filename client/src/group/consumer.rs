@@ -231,7 +231,7 @@ impl GroupConsumer {
         self.leave(deadline.min(Duration::from_secs(u32::MAX.into())), true).await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn leave(self, deadline: Duration, awaits_marks: bool) -> Result<(), AdminError> {
         self.reader.with(|queues| queues.stop_all(now()));
         let Committer { commands, member } = self.committer();

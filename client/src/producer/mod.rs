@@ -190,7 +190,7 @@ impl ProducerBuilder {
         Ok(self)
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn open(self) -> Result<Producer, OpenError> {
         let Self { commands, topic, settings, name, .. } = self;
         let own = commands.clone();
@@ -316,7 +316,7 @@ impl Producer {
         self.find_last_batch(partition).await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn find_last_batch(&self, partition: u32) -> Result<Vec<ConsumedRecord>, AdminError> {
         let shared = &self.endpoint.shared;
         let Identity::Named(_, starts) = &shared.settings.identity else { return Ok(Vec::new()) };
@@ -403,7 +403,7 @@ impl Producer {
     }
 
     /// Closes the producer, and waits until all its records have a result.
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     pub(crate) async fn retire(&self, deadline: Duration) {
         let Endpoint { id, commands, shared } = &*self.endpoint;
         let _ = self.endpoint.ring_if(shared.close());

@@ -134,7 +134,7 @@ impl MultiProducer {
         self.flush_all().await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn flush_all(&self) -> Result<(), FlushError> {
         let producers = self.all();
         for flushed in producers.iter().map(Producer::begin_flush).collect::<Vec<_>>() {
@@ -152,7 +152,7 @@ impl MultiProducer {
         self.close_all(deadline).await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn close_all(self, deadline: Duration) -> Result<(), CloseError> {
         self.0.budget.close();
         let producers = self.all();
@@ -164,7 +164,7 @@ impl MultiProducer {
         self.lock().get(topic).filter(|producer| !producer.endpoint.shared.is_outdated()).cloned()
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn open(&self, topic: &str) -> Result<Producer, MultiSendError> {
         if self.0.budget.is_closed() {
             return Err(SendError::Closed.into());

@@ -135,7 +135,7 @@ impl Admin {
         self.decide(group, topic, records, |topic, records| QueueAction::Discard { topic, records }).await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn decide(
         &self,
         group: &str,
@@ -162,7 +162,7 @@ impl Admin {
         self.ask_queue(checked(group)?, QueueAction::Delete).await.map(drop)
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn ask_queue(&self, group: String, action: QueueAction) -> Result<QueueReply, AdminError> {
         let request = QueueRequest { group, action };
         self.commands.call(|pool| async move { queues::ask(&pool, &request).await }).await

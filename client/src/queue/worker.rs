@@ -103,7 +103,7 @@ pub struct Queue {
 }
 
 impl Queue {
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     pub(super) async fn open(commands: CommandSender, plan: WorkerPlan) -> Result<Queue, AdminError> {
         let own = commands.clone();
         let end = commands.call(|pool| async move { queues::open(&pool, plan, own).await }).await?;
@@ -153,7 +153,7 @@ impl Queue {
         self.leave().await
     }
 
-    #[boxed(Send)]
+    #[boxed(Send + Sync)]
     async fn leave(self) -> Result<(), SettleError> {
         self.stop();
         let later = std::mem::take(&mut *self.shared.later.lock());

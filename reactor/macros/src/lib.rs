@@ -3,6 +3,7 @@
 
 use proc_macro::TokenStream;
 use quote::{ToTokens, format_ident, quote};
+use syn::punctuated::Punctuated;
 use syn::visit_mut::{self, VisitMut};
 use syn::{FnArg, ItemFn, Lifetime, ReturnType, Type, TypeParamBound, parse_macro_input, parse_quote};
 
@@ -11,24 +12,22 @@ use syn::{FnArg, ItemFn, Lifetime, ReturnType, Type, TypeParamBound, parse_macro
 /// Without this attribute, each crate that awaits the function compiles it again, with all that it awaits. A
 /// call costs one allocation, so the attribute is for functions that no record waits for.
 ///
-/// `#[boxed(Send)]` is for a future that may move to another thread. The function can have no type
+/// `#[boxed(Send + Sync)]` is for a future that other threads may use. The function can have no type
 /// parameters, because its callers would compile it then. As in any `async fn`, the body runs at the first
 /// poll, and the arguments are dropped at its end.
 #[proc_macro_attribute]
-pub fn boxed(bound: TokenStream, function: TokenStream) -> TokenStream {
-    let bound = parse_macro_input!(bound with parse_bound);
+pub fn boxed(bounds: TokenStream, function: TokenStream) -> TokenStream {
+    let bounds = parse_macro_input!(bounds with Bounds::parse_terminated);
     let function = parse_macro_input!(function as ItemFn);
-    match expand(function, bound) {
+    match expand(function, &bounds) {
         Ok(function) => function.into_token_stream().into(),
         Err(error) => error.into_compile_error().into(),
     }
 }
 
-fn parse_bound(input: syn::parse::ParseStream<'_>) -> syn::Result<Option<TypeParamBound>> {
-    if input.is_empty() { Ok(None) } else { input.parse().map(Some) }
-}
+type Bounds = Punctuated<TypeParamBound, syn::Token![+]>;
 
-fn expand(mut function: ItemFn, bound: Option<TypeParamBound>) -> syn::Result<ItemFn> {
+fn expand(mut function: ItemFn, bounds: &Bounds) -> syn::Result<ItemFn> {
     let signature = &mut function.sig;
     let mut inputs = Inputs::default();
     signature.inputs.iter_mut().for_each(|input| inputs.visit_fn_arg_mut(input));
@@ -54,7 +53,7 @@ fn expand(mut function: ItemFn, bound: Option<TypeParamBound>) -> syn::Result<It
     if signature.receiver().is_some() {
         signature.generics.make_where_clause().predicates.push(parse_quote!(Self: 'future));
     }
-    let bound = bound.iter();
+    let bound = bounds.iter();
     signature.output = parse_quote! {
         -> ::core::pin::Pin<::std::boxed::Box<dyn ::core::future::Future<Output = #output> #(+ #bound)* + 'future>>
     };
