@@ -29,9 +29,7 @@ fn run(
     test: impl AsyncFnOnce(SimulatedBucket, Rc<Objects>),
 ) -> Vec<&'static str> {
     let simulation = Simulation::new(1);
-    #[cfg(feature = "mutants")]
     simulation.set_mutant(mutant);
-    assert!(mutant.is_none() || cfg!(feature = "mutants"), "this build has no mutants");
     simulation.run(async {
         let bucket = SimulatedBucket::create("test");
         test(bucket, Objects::open(&Address::new("sim://test", "", "").unwrap(), "".into())).await;

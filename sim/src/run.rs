@@ -101,7 +101,7 @@ pub fn run_plan(order: Order, plan: Plan) -> (RunOutcome, History) {
     if order.events > 0 {
         world.keep_events(order.events);
     }
-    switch_on(&world, order.mutant);
+    world.set_mutant(order.mutant);
     let shared = SharedHistory::new(plan.trust(), plan.is_calm());
     if plan.disk.capacity_bytes.is_some() {
         shared.history().borrow_mut().has_small_disk();
@@ -150,14 +150,4 @@ pub fn violations(history: &History, panics: &[String]) -> Vec<Violation> {
 /// The number of events for which `is_one` is true.
 fn count(history: &History, is_one: impl Fn(&Event) -> bool) -> u64 {
     history.events().iter().filter(|(_, event)| is_one(event)).count() as u64
-}
-
-#[cfg(feature = "mutants")]
-fn switch_on(world: &Simulation, mutant: Option<&'static str>) {
-    world.set_mutant(mutant);
-}
-
-#[cfg(not(feature = "mutants"))]
-fn switch_on(_: &Simulation, mutant: Option<&'static str>) {
-    assert!(mutant.is_none(), "the mutants are not built in; build with --features mutants");
 }

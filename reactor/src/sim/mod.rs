@@ -174,7 +174,8 @@ impl Simulation {
 
     /// Switches on a mutant ([`mutant`](crate::marks::mutant)) in the code under test. `None` switches it
     /// off.
-    #[cfg(feature = "mutants")]
+    ///
+    /// # Panics If the mutants are not built in.
     pub fn set_mutant(&self, name: Option<&'static str>) {
         self.world.set_mutant(name);
     }

@@ -30,7 +30,6 @@ pub(crate) struct World {
     last_event: Cell<u64>,
     marks: RefCell<BTreeMap<&'static str, u64>>,
     has_short_limits: Cell<bool>,
-    #[cfg(feature = "mutants")]
     mutant: Cell<Option<&'static str>>,
 }
 
@@ -70,7 +69,6 @@ impl World {
             last_event: Cell::new(0),
             marks: RefCell::default(),
             has_short_limits: Cell::new(false),
-            #[cfg(feature = "mutants")]
             mutant: Cell::new(None),
         }
     }
@@ -122,8 +120,11 @@ impl World {
         self.mutant.get()
     }
 
-    #[cfg(feature = "mutants")]
     pub(super) fn set_mutant(&self, name: Option<&'static str>) {
+        assert!(
+            name.is_none() || cfg!(feature = "mutants"),
+            "the mutants are not built in; use --features mutants"
+        );
         self.mutant.set(name);
     }
 

@@ -50,7 +50,7 @@ impl Stopped {
     /// The machine, for the next start.
     pub fn machine(&self) -> Simulation {
         let simulation = Simulation::with_disk(7, self.disk.clone());
-        set_mutant(&simulation, self.mutant);
+        simulation.set_mutant(self.mutant);
         simulation
     }
 
@@ -162,14 +162,4 @@ pub fn comes_back(seed: u64) {
         fs::rename("/data/saved", &active).await.unwrap();
     });
     stopped.starts_with_everything("the file is back");
-}
-
-#[cfg(feature = "mutants")]
-fn set_mutant(simulation: &Simulation, mutant: Option<&'static str>) {
-    simulation.set_mutant(mutant);
-}
-
-#[cfg(not(feature = "mutants"))]
-fn set_mutant(_: &Simulation, mutant: Option<&'static str>) {
-    assert!(mutant.is_none());
 }
