@@ -193,8 +193,8 @@ pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
         logs,
         queues,
         scheduled: queues::scheduled(shard),
-        mirrors: shard.offered::<Mirrors>().map(|mirrors| mirrors.progress()).unwrap_or_default(),
-        remote: shard.offered::<Remote>().and_then(|remote| remote.figures()),
+        mirrors: shard.service::<Mirrors>().map(|mirrors| mirrors.progress()).unwrap_or_default(),
+        remote: shard.service::<Remote>().and_then(|remote| remote.figures()),
         changes: replicas.map(|replicas| replicas.changes()).unwrap_or_default(),
         peer_connections: replicas.map(|replicas| replicas.connections()).unwrap_or_default(),
     }

@@ -60,7 +60,7 @@ impl AddAssign for QueueSum {
 /// The queues of this core.
 pub async fn of_shard(shard: &Shard, pace: &mut Pace) -> BTreeMap<QueueName, QueueSum> {
     let mut sums: BTreeMap<QueueName, QueueSum> = BTreeMap::new();
-    let Some(queues) = shard.offered::<Queues>() else { return sums };
+    let Some(queues) = shard.service::<Queues>() else { return sums };
     for figures in of_core(&queues) {
         let Figures { group, topic, lag, counts, totals, workers, oldest_ms } = figures.await;
         let settled = [totals.acknowledged, totals.released, totals.retried, totals.rejected];
@@ -89,7 +89,7 @@ pub async fn of_shard(shard: &Shard, pace: &mut Pace) -> BTreeMap<QueueName, Que
 /// The records that wait for their due time on this core, by topic.
 pub fn scheduled(shard: &Shard) -> BTreeMap<String, u64> {
     let mut sums = BTreeMap::new();
-    for (topic, records) in shard.offered::<Queues>().iter().flat_map(|queues| scheduled_on_core(queues)) {
+    for (topic, records) in shard.service::<Queues>().iter().flat_map(|queues| scheduled_on_core(queues)) {
         *sums.entry(topic).or_default() += records as u64;
     }
     sums

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use bytes::{Buf, BytesMut};
 use ringlog_broker_base::config::Mode;
-use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::services::Services;
 use ringlog_broker_base::cores::{Cores, HOME_SHARD};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::{Caller, Proof};
@@ -37,7 +37,7 @@ pub struct Accepted {
 }
 
 /// Serves a client on its core.
-pub type Serve = Box<dyn FnOnce(&Offers, Stream, Caller) + Send>;
+pub type Serve = Box<dyn FnOnce(&Services, Stream, Caller) + Send>;
 
 /// A client before it moves to its core.
 pub struct Handshake<'a> {
@@ -165,12 +165,15 @@ impl<'a> Handshake<'a> {
     }
 
     /// Ends the handshake. `serve` runs on the client's core.
-    pub fn pass_on(self, serve: impl FnOnce(&Offers, (Stream, Caller, Input)) + Send + 'static) -> Accepted {
+    pub fn pass_on(
+        self,
+        serve: impl FnOnce(&Services, (Stream, Caller, Input)) + Send + 'static,
+    ) -> Accepted {
         // The buffer of an idle client must not stay as large as its first packets.
         let input = Input { bytes: self.input.bytes[..].into(), ..self.input };
         Accepted {
             caller: self.caller,
-            serve: Box::new(move |offers, stream, caller| serve(offers, (stream, caller, input))),
+            serve: Box::new(move |services, stream, caller| serve(services, (stream, caller, input))),
         }
     }
 }

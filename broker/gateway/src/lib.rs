@@ -40,18 +40,18 @@ use std::rc::Rc;
 
 use ringlog_broker_base::config::{AMQP, NodeConfig, STOMP};
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::cores::listings::Listings;
+use ringlog_broker_base::cores::services::Services;
 
-/// Adds what gateways share to the offers of a core, if the node has one.
-pub fn add_state(offers: &mut Offers, config: &NodeConfig) {
+/// Adds what gateways share to the services of a core, if the node has one.
+pub fn add_state(services: &mut Services, config: &NodeConfig) {
     let listings = Rc::<Listings>::default();
-    offers.add(listings.clone());
+    services.add(listings.clone());
     if !config.has_gateways() {
         return;
     }
-    let gateway = state::Gateway::new(&offers.get());
-    offers.add(gateway.clone());
+    let gateway = state::Gateway::new(&services.get());
+    services.add(gateway.clone());
     if gateway.shard.index() == HOME_SHARD && (config.listens_for(&AMQP) || config.listens_for(&STOMP)) {
         ringlog_reactor::spawn(routing::maintenance::run(Rc::clone(&gateway))).detach();
         listings.add(move |caller, listing| routing::listing::extend(&gateway, caller, listing));

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::{Either, select};
-use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::services::Services;
 use ringlog_broker_base::limits::{REASSEMBLY_FREE_BYTES, STALLED_AFTER};
 use ringlog_broker_base::meters::Listener;
 use ringlog_broker_base::net::client::Client;
@@ -51,13 +51,13 @@ pub struct Wire {
 
 /// Serves a client until `run` has ended, and its last packets are sent.
 pub fn serve<F: Future<Output = ()> + 'static>(
-    offers: &Offers,
+    services: &Services,
     listener: Listener,
     (stream, caller, input): (Stream, Caller, Input),
     run: impl FnOnce(Rc<Wire>, Reader) -> F,
 ) {
-    let clients: Rc<Clients> = offers.get();
-    let gateway: Rc<Gateway> = offers.get();
+    let clients: Rc<Clients> = services.get();
+    let gateway: Rc<Gateway> = services.get();
     let user = User::new(&gateway.shard, caller);
     let is_websocket = input.websocket.is_some();
     let wire = Rc::new(Wire {

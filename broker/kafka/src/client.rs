@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use ringlog_broker_base::config::NodeConfig;
 use ringlog_broker_base::cores::ConnectionId;
-use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::services::Services;
 use ringlog_broker_base::net::outbox::Outbox;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
@@ -68,14 +68,14 @@ pub struct Core {
 
 impl Core {
     /// A core without clients.
-    pub fn new(offers: &Offers, config: &NodeConfig) -> Rc<Core> {
+    pub fn new(services: &Services, config: &NodeConfig) -> Rc<Core> {
         Rc::new(Core {
-            shard: offers.get(),
-            groups: offers.get(),
-            transactions: offers.get(),
+            shard: services.get(),
+            groups: services.get(),
+            transactions: services.get(),
             share_members: RefCell::default(),
             watches: FetchWaits::default(),
-            parcels: offers.get(),
+            parcels: services.get(),
             sessions: SessionBudget::default(),
             gathered: RefCell::default(),
             commits: RefCell::default(),

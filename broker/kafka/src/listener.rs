@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use ringlog_broker_base::config::NodeConfig;
-use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::services::Services;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
@@ -27,16 +27,16 @@ pub fn log_in<'a>(
     Box::pin(login::log_in(stream, security, caller, served_by_node(has_queues)))
 }
 
-/// Adds what this protocol needs to the offers of a core.
-pub fn add_state(offers: &mut Offers, config: &NodeConfig) {
-    offers.add(Rc::new(Parcels::new(&offers.get())));
+/// Adds what this protocol needs to the services of a core.
+pub fn add_state(services: &mut Services, config: &NodeConfig) {
+    services.add(Rc::new(Parcels::new(&services.get())));
 
-    offers.add(Core::new(offers, config));
+    services.add(Core::new(services, config));
 }
 
 /// Serves a client on this core.
-pub fn serve(offers: &Offers, stream: Stream, caller: Caller) {
-    let (clients, core): (Rc<Clients>, Rc<Core>) = (offers.get(), offers.get());
+pub fn serve(services: &Services, stream: Stream, caller: Caller) {
+    let (clients, core): (Rc<Clients>, Rc<Core>) = (services.get(), services.get());
     clients.serve(0, |id| {
         let connection = Connection::new(id, stream, caller, core);
         (connection.clone(), connection.serve())

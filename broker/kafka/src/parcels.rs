@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 
 use bytes::Bytes;
-use ringlog_broker_base::cores::call::Work;
+use ringlog_broker_base::cores::services::Work;
 use ringlog_broker_base::cores::{CoreMessage, Cores};
 use ringlog_broker_base::limits::PASSED_BATCH_BYTES;
 use ringlog_broker_engine::ops::access::Allowed;

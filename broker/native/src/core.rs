@@ -4,9 +4,9 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlog_broker_base::cores::ConnectionId;
-use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::cores::forwarding::{Inbox, Message};
 use ringlog_broker_base::cores::inner::InnerPort;
+use ringlog_broker_base::cores::services::Services;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::shard::clients::Clients;
@@ -18,26 +18,27 @@ use crate::forwarded::ForwardedClients;
 use crate::handshake::{Introduced, welcome};
 use crate::inner;
 
-/// Adds what this protocol needs to the offers of a core.
-pub fn add_state(offers: &mut Offers) {
-    let core = Core { shard: offers.get(), clients: offers.get(), forwarded: ForwardedClients::default() };
-    offers.add(Rc::new(Inbox(Box::new(move |message| core.handle(message)))));
-    let shard: Rc<Shard> = offers.get();
+/// Adds what this protocol needs to the services of a core.
+pub fn add_state(services: &mut Services) {
+    let core =
+        Core { shard: services.get(), clients: services.get(), forwarded: ForwardedClients::default() };
+    services.add(Rc::new(Inbox(Box::new(move |message| core.handle(message)))));
+    let shard: Rc<Shard> = services.get();
     let accept = move |stream, caller| spawn(accept_inner(Rc::clone(&shard), stream, caller)).detach();
-    offers.add(Rc::new(InnerPort(Box::new(accept))));
+    services.add(Rc::new(InnerPort(Box::new(accept))));
 }
 
 async fn accept_inner(shard: Rc<Shard>, stream: Stream, caller: Caller) {
     if let Some(introduced) = inner::admit(&shard, &stream, caller).await {
         shard
             .cores()
-            .pass_on(introduced.shard, stream, move |offers, stream| serve(offers, stream, &introduced));
+            .pass_on(introduced.shard, stream, move |services, stream| serve(services, stream, &introduced));
     }
 }
 
 /// Serves a client on this core, after its handshake.
-pub fn serve(offers: &Offers, stream: Stream, introduced: &Introduced) {
-    let (shard, clients): (Rc<Shard>, Rc<Clients>) = (offers.get(), offers.get());
+pub fn serve(services: &Services, stream: Stream, introduced: &Introduced) {
+    let (shard, clients): (Rc<Shard>, Rc<Clients>) = (services.get(), services.get());
     let welcome = welcome(introduced, shard.node().number, shard.index(), shard.cores().count());
     clients.serve(introduced.version, |id| {
         let connection = Connection::new(id, stream, introduced.caller.clone(), &shard);

@@ -8,8 +8,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ringlog_broker_base::config::BrokerConfig;
-use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::cores::forwarding::Inbox;
+use ringlog_broker_base::cores::services::Services;
 use ringlog_broker_base::cores::{CoreError, CoreMessage, Cores, HOME_SHARD, RecoveryPlan, reply_later};
 use ringlog_broker_base::metadata::topic_table::TopicTable;
 use ringlog_broker_base::net::freed_memory::give_back_when_quiet;
@@ -41,8 +41,8 @@ struct Core {
 
     clients: Rc<Clients>,
     /// For the protocols, and for the other cores.
-    offers: Rc<Offers>,
-    /// That of the offers, so that it is looked up only once.
+    services: Rc<Services>,
+    /// The service for forwarded requests, so that it is looked up only once.
     forwarding: Rc<Inbox>,
     data_dir: PathBuf,
     /// Keeps the replicas connected and in their roles, if the node belongs to a cluster.
@@ -53,15 +53,15 @@ impl Core {
     fn handle(self: &Rc<Self>, message: CoreMessage) {
         match message {
             CoreMessage::Forwarding(message) => (self.forwarding.0)(message),
-            CoreMessage::Work(work) => work(&self.offers),
+            CoreMessage::Work(work) => work(&self.services),
             CoreMessage::TransactionRequest { request, done } => {
                 reply_later(
                     done,
-                    node_requests::answer(ByBroker, self.offers.get(), self.offers.get(), request),
+                    node_requests::answer(ByBroker, self.services.get(), self.services.get(), request),
                 );
             }
             CoreMessage::QueueRequest { request, done } => {
-                reply_later(done, answers::answer(ByBroker, self.offers.get(), request))
+                reply_later(done, answers::answer(ByBroker, self.services.get(), request))
             }
             CoreMessage::NodeRequest { request, done } => {
                 reply_later(done, replication::answer(self.shard.clone(), request))
@@ -109,7 +109,7 @@ pub async fn run(
     let transactions = Coordinators::<TransactionCoordinator>::new(&shard, log_bytes);
     let (queues, mirrors, loads) = (Queues::new(&shard), Mirrors::new(&shard), Loads::new(&shard));
     let remote = Remote::new(&shard);
-    let mut offers = Offers::new([
+    let mut services = Services::new([
         shard.clone() as Rc<dyn Any>,
         shard.security().clone(),
         clients.clone(),
@@ -121,11 +121,11 @@ pub async fn run(
         remote.clone(),
         Rc::<Drafts>::default(),
     ]);
-    protocols::add_state(&mut offers, &shard.security().node().config);
-    let offers = Rc::new(offers);
-    shard.set_offers(&offers);
-    let (forwarding, data_dir) = (offers.get(), config.data_dir);
-    let core = Rc::new(Core { offers, forwarding, shard, clients, data_dir, replicating: Cell::default() });
+    protocols::add_state(&mut services, &shard.security().node().config);
+    let services = Rc::new(services);
+    shard.set_services(&services);
+    let (forwarding, data_dir) = (services.get(), config.data_dir);
+    let core = Rc::new(Core { services, forwarding, shard, clients, data_dir, replicating: Cell::default() });
     let acks = spawn(async move {
         following.acknowledge().await;
         if following.replicas().is_some() {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use ringlog_broker_base::config::{AMQP, KAFKA, MQTT, NodeConfig, STOMP};
-use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::services::Services;
 use ringlog_broker_base::cores::{Cores, HOME_SHARD};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
@@ -22,8 +22,8 @@ pub(super) struct Row {
     /// Reads the first packets of a client on shard 0, and authenticates it. Returns `None` if that fails.
     pub accept:
         for<'a> fn(&'a Stream, &'a Security, &'a Cores, Caller) -> LocalBoxFuture<'a, Option<Accepted>>,
-    /// Adds the protocol's state to the offers of one core. Handlers look it up by its type.
-    add_state: fn(&mut Offers, &NodeConfig),
+    /// Adds the protocol's state to the services of one core. Handlers look it up by its type.
+    add_state: fn(&mut Services, &NodeConfig),
     /// Which of so many cores serves all its clients. `None`: the cores take turns.
     pub core: Option<fn(u32) -> u32>,
     /// Its clients are served through further connections.
@@ -76,9 +76,9 @@ pub(super) fn row_of(protocol: &str) -> Option<&'static Row> {
     ROWS.iter().find(|row| row.name == protocol)
 }
 
-/// Adds the state of each protocol to what a core offers.
-pub(super) fn add_state(offers: &mut Offers, config: &NodeConfig) {
-    ringlog_broker_native::add_state(offers);
-    ringlog_broker_gateway::add_state(offers, config);
-    ROWS.iter().for_each(|row| (row.add_state)(offers, config));
+/// Adds the state of each protocol to the services of a core.
+pub(super) fn add_state(services: &mut Services, config: &NodeConfig) {
+    ringlog_broker_native::add_state(services);
+    ringlog_broker_gateway::add_state(services, config);
+    ROWS.iter().for_each(|row| (row.add_state)(services, config));
 }

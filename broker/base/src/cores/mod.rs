@@ -1,11 +1,11 @@
 //! How the cores of a node communicate: bounded mailboxes and their messages.
 
-pub mod call;
 mod connection_id;
 pub mod connections;
 pub mod forwarding;
 pub mod inner;
 pub mod listings;
+pub mod services;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -23,8 +23,8 @@ use ringlog_replication::report::NodeRequest;
 use ringlog_security::access::Access;
 use ringlog_storage::{FolderTurn, PreviousGeneration, RecoveryError, RecoverySummary, StoreError};
 
-use self::call::{Offers, Work};
 use self::connections::Connections;
+use self::services::{Services, Work};
 use crate::config::NodeAddress;
 use crate::metadata::group::{Group, Groups};
 use crate::metadata::hosted_topic::HostedTopic;
@@ -298,9 +298,9 @@ impl Cores {
 
     /// Moves a client to the core that serves it. This does not wait, so a handshake ends here, and the
     /// client is not dropped for a newer one.
-    pub fn pass_on(&self, core: u32, stream: Stream, serve: impl FnOnce(&Offers, Stream) + Send + 'static) {
+    pub fn pass_on(&self, core: u32, stream: Stream, serve: impl FnOnce(&Services, Stream) + Send + 'static) {
         let (cores, parts) = (self.clone(), stream.into_parts());
-        let client = CoreMessage::Work(Box::new(move |offers| serve(offers, Stream::from_parts(parts))));
+        let client = CoreMessage::Work(Box::new(move |services| serve(services, Stream::from_parts(parts))));
         spawn(async move { cores.send(core, client).await }).detach();
     }
 
@@ -336,7 +336,7 @@ impl Cores {
         work: impl FnOnce(Rc<C>) -> F + Send + 'static,
     ) -> oneshot::Receiver<F::Output> {
         let (done, result) = oneshot::channel();
-        let work: Work = Box::new(move |offers| reply_later(done, work(offers.get())));
+        let work: Work = Box::new(move |services| reply_later(done, work(services.get())));
         self.send(core, CoreMessage::Work(work)).await;
         result
     }

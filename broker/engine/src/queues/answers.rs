@@ -74,7 +74,7 @@ async fn run(queues: &Queues, id: PartitionId, group: &str, task: Task, batch: &
         }
         Task::Append => _ = acknowledged(append_own(shard, &led(ByBroker, shard, id)?, batch).await?).await?,
         Task::FindConsumerGroup => {
-            let all = shard.offered::<Coordinators<GroupCoordinator>>().ok_or(ErrorKind::ShuttingDown)?;
+            let all = shard.service::<Coordinators<GroupCoordinator>>().ok_or(ErrorKind::ShuttingDown)?;
             return Ok(Done::Count(all.at(id).await?.look(group, |_| 1).unwrap_or(0)));
         }
     }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::services::Services;
 use ringlog_broker_base::cores::{CoreError, Cores, HOME_SHARD, JoinCluster, TopicChange};
 use ringlog_broker_base::health::NodeHealth;
 use ringlog_broker_base::limits::{END_KNOWN_WITHIN, checkup_every};
@@ -75,7 +75,7 @@ pub struct Shard {
     /// The metadata quorum, on the controller's shard of such a node.
     quorum: OnceCell<Rc<Quorum>>,
     /// Weak, because they have this shard.
-    offers: OnceCell<Weak<Offers>>,
+    services: OnceCell<Weak<Services>>,
 }
 
 impl Shard {
@@ -120,7 +120,7 @@ impl Shard {
             controller,
             replicas,
             quorum: OnceCell::new(),
-            offers: OnceCell::new(),
+            services: OnceCell::new(),
         }
     }
 
@@ -155,13 +155,13 @@ impl Shard {
     }
 
     /// Called once, before the first client.
-    pub fn set_offers(&self, offers: &Rc<Offers>) {
-        self.offers.set(Rc::downgrade(offers)).expect("a core has one set of offers");
+    pub fn set_services(&self, services: &Rc<Services>) {
+        self.services.set(Rc::downgrade(services)).expect("a core has one set of services");
     }
 
     /// What work for this core would get by [`Cores::call`]. `None`: the node is stopping.
-    pub fn offered<T: 'static>(&self) -> Option<Rc<T>> {
-        Some(self.offers.get()?.upgrade()?.get())
+    pub fn service<T: 'static>(&self) -> Option<Rc<T>> {
+        Some(self.services.get()?.upgrade()?.get())
     }
 
     /// Ends when the store may have room for a batch that it has refused.

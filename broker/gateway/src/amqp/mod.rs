@@ -24,19 +24,19 @@ mod session;
 
 use ringlog_broker_base::config::{AMQP, NodeConfig};
 use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_base::cores::call::Offers;
+use ringlog_broker_base::cores::services::Services;
 
 use crate::state::Gateway;
 
 pub use handshake::accept;
 
-/// Adds what this protocol needs to the offers of a core, if the node listens for it.
-pub fn add_state(offers: &mut Offers, config: &NodeConfig) {
+/// Adds what this protocol needs to the services of a core, if the node listens for it.
+pub fn add_state(services: &mut Services, config: &NodeConfig) {
     if !config.listens_for(&AMQP) {
         return;
     }
-    let gateway = offers.get::<Gateway>();
-    offers.add(replies::Replies::new(&gateway));
+    let gateway = services.get::<Gateway>();
+    services.add(replies::Replies::new(&gateway));
     if gateway.shard.index() == HOME_SHARD {
         ringlog_reactor::spawn(dead_letters::run(gateway)).detach();
     }

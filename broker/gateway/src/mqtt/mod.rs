@@ -36,8 +36,8 @@ mod shares;
 mod subscribing;
 
 use ringlog_broker_base::config::{MQTT, NodeConfig};
-use ringlog_broker_base::cores::call::Offers;
 use ringlog_broker_base::cores::listings::Listings;
+use ringlog_broker_base::cores::services::Services;
 
 use crate::state::Gateway;
 
@@ -48,13 +48,13 @@ pub fn core(cores: u32) -> u32 {
     cores - 1
 }
 
-/// Adds what this protocol needs to the offers of its core, if the node listens for it.
-pub fn add_state(offers: &mut Offers, config: &NodeConfig) {
-    let Some(gateway) = config.listens_for(&MQTT).then(|| offers.get::<Gateway>()) else { return };
+/// Adds what this protocol needs to the services of its core, if the node listens for it.
+pub fn add_state(services: &mut Services, config: &NodeConfig) {
+    let Some(gateway) = config.listens_for(&MQTT).then(|| services.get::<Gateway>()) else { return };
     if gateway.shard.index() == core(gateway.shard.cores().count()) {
         let server = session::Server::new(gateway);
-        offers.add(server.clone());
+        services.add(server.clone());
         ringlog_reactor::spawn(maintenance::run(server.clone())).detach();
-        offers.get::<Listings>().add(move |caller, listing| listing::extend(&server, caller, listing));
+        services.get::<Listings>().add(move |caller, listing| listing::extend(&server, caller, listing));
     }
 }

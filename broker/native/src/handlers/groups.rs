@@ -161,7 +161,7 @@ fn commit_in_place(
     client: CommitAs<'_>,
     offsets: &[AllowedOffset],
 ) -> Option<()> {
-    let coordinator = shard.offered::<Coordinators<GroupCoordinator>>()?.ready(group)?;
+    let coordinator = shard.service::<Coordinators<GroupCoordinator>>()?.ready(group)?;
     let offsets = offsets.iter().map(|one| {
         let new = offsets::new_offset(shard, (one.by_name(), one.partition as i32), (one.offset, -1), "");
         new.ok().filter(|_| one.offset >= 0)

@@ -62,7 +62,7 @@ async fn deliver(
     (id, working): (u32, &Working),
     (reader, group, lock_ms, role): (Reader, Allowed<to::UseGroup, String>, u32, Role),
 ) -> Result<(), QueueError> {
-    let queues = shard.offered::<Queues>().ok_or(ErrorKind::ShuttingDown)?;
+    let queues = shard.service::<Queues>().ok_or(ErrorKind::ShuttingDown)?;
     let worker =
         Worker::join(&queues, reader, group, ((lock_ms > 0).then_some(lock_ms.into()), role)).await?;
     let worker = working.worker.get_or_init(|| worker);

@@ -72,7 +72,7 @@ impl ScheduleCopy {
 
     fn scheduler(&self) -> Option<Rc<Scheduler>> {
         let Importer { shard, log, .. } = &self.records.importer;
-        shard.offered::<Queues>()?.scheduler(ByBroker, log.id())
+        shard.service::<Queues>()?.scheduler(ByBroker, log.id())
     }
 
     /// The offset to ask this leader for. `None`: no request is due now.

@@ -28,7 +28,7 @@ pub async fn change(
     _: Allowed<to::ChangeCluster>,
     request: RemoteRequest,
 ) -> Result<RemoteReply, TopicError> {
-    let remote = shard.offered::<Remote>().ok_or(TopicError::Stopping)?;
+    let remote = shard.service::<Remote>().ok_or(TopicError::Stopping)?;
     shard.decider().catch_up().await;
     if matches!(request, RemoteRequest::Set(_) | RemoteRequest::Restore(_))
         && !shard.decider().reaches_level(levels::REMOTE).await

@@ -84,7 +84,7 @@ impl Drafts {
 async fn coordinators<T: Coordinator>(shard: &Shard, topic: &str) -> Vec<Rc<T>> {
     let mut found = Vec::new();
     for (all, id) in shard
-        .offered::<Coordinators<T>>()
+        .service::<Coordinators<T>>()
         .iter()
         .flat_map(|all| logs_on(shard, topic).into_iter().map(move |id| (all, id)))
     {
@@ -134,7 +134,7 @@ impl Draft {
                 share.coordinators.push((coordinator.log().id().partition, coordinator.log().epoch()));
             }
         }
-        let queues = match shard.offered::<Queues>() {
+        let queues = match shard.service::<Queues>() {
             Some(queues) => queues.states(ByBroker).await,
             None => BTreeMap::new(),
         };
@@ -186,7 +186,7 @@ impl Draft {
         let mut state = queues.filter(|(epoch, _)| *epoch == log.leader_epoch()).map(|(_, records)| records);
         is_complete &= state.is_some() || store.partition(id.state_log()).is_none();
         if let Some(records) = &mut state {
-            records.extend(link.shard.offered::<Queues>().and_then(|all| all.schedule_state(ByBroker, id)));
+            records.extend(link.shard.service::<Queues>().and_then(|all| all.schedule_state(ByBroker, id)));
         }
         let state = state
             .into_iter()

@@ -290,7 +290,7 @@ impl<'a> Round<'a> {
     async fn offsets(&self) -> Result<(), String> {
         let shard = &self.remote.shard;
         let (Some(all), Some(topic)) =
-            (shard.offered::<Coordinators<GroupCoordinator>>(), named(shard, GROUPS_TOPIC))
+            (shard.service::<Coordinators<GroupCoordinator>>(), named(shard, GROUPS_TOPIC))
         else {
             return Ok(());
         };

@@ -61,7 +61,7 @@ async fn of_shards(shard: &Shard, request: &Request) -> Vec<Reply> {
 
 async fn handle(remote: Rc<Remote>, request: Request) -> Reply {
     let failed = |why: &str| Reply::Failed(why.to_owned());
-    let Some(drafts) = remote.shard.offered::<Drafts>() else { return failed("it stops") };
+    let Some(drafts) = remote.shard.service::<Drafts>() else { return failed("it stops") };
     let draft = match &request {
         Request::Report => return Reply::Report(remote.report()),
         Request::Find(address, home) => {
