@@ -76,7 +76,7 @@ impl Quorum {
         }
         let first = ready.next()?;
         // Two voters are worse than one, and four than three, so both of the new ones must be ready.
-        (voters.len() % 2 == 0 || ready.next().is_some()).then(|| voters.with(first))
+        (voters.len().is_multiple_of(2) || ready.next().is_some()).then(|| voters.with(first))
     }
 
     /// Adds replicas to the internal topics whenever this node leads, for as long as it runs.
