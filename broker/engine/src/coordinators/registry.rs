@@ -45,9 +45,9 @@ pub struct Coordinators<T> {
 
 struct Started<T> {
     coordinator: Rc<T>,
-    /// What came of reading the log. `None`: it is being read.
+    /// The result of reading the log. `None`: it is being read.
     loaded: Cell<Option<Result<(), ErrorKind>>>,
-    /// It does not look after its state any more.
+    /// The coordinator does not look after its state any more.
     has_ended: Cell<bool>,
 }
 
@@ -160,7 +160,7 @@ pub(crate) fn is_valid(name: &str) -> bool {
 /// Lets the coordinator of this name do some work, on its core.
 ///
 /// # Errors
-/// Those of the work, and those of [`Coordinators::of`].
+/// The errors of the work, and of [`Coordinators::of`].
 pub async fn ask<
     T: Coordinator,
     A: Action,
@@ -171,7 +171,7 @@ pub async fn ask<
     name: Allowed<A, &str>,
     work: impl FnOnce(Rc<T>, Allowed<A, String>) -> F + Send + 'static,
 ) -> Result<R, ErrorKind> {
-    // If there is no such core, this one says so.
+    // If no core has the log, this core returns the error.
     let core = log_of(shard, T::TOPIC, *name).map_or(shard.index(), |(core, _)| core);
     let name = name.owned();
     let work = async move |all: Rc<Coordinators<T>>| work(all.of(&name).await?, name).await;

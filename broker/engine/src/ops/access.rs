@@ -105,7 +105,7 @@ subjects! {
     GroupOffset => |offset| &offset.topic;
 }
 
-/// A client may not do something. It does not learn which rule says so, or whether the resource exists.
+/// A refusal by the ACLs. The client does not learn which ACL says so, or whether the resource exists.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{1}")]
 pub struct Denied(ResourceKind, String);
@@ -123,7 +123,7 @@ impl HasKind for Denied {
 
 /// In an ACL for MQTT, this stands for the user's name.
 const OWN_NAME: &str = "%u";
-/// It can be one of the first so many levels.
+/// The user's name is looked for only in this many first levels of an MQTT topic.
 const OWN_NAME_LEVELS: usize = 32;
 
 /// Why no user may change the topic of the schema registry.
@@ -150,7 +150,7 @@ fn reserved(security: &Security, operation: Operation, resource: Resource<'_>) -
     }
 }
 
-/// Whether a client may do something, and the rule or the other reason that decides.
+/// Whether a client may do something, and the ACL or the other reason that decides.
 pub(super) fn decide<'a>(
     security: &Security,
     rules: &'a Rules,
@@ -205,7 +205,7 @@ fn by_rules<'a>(
         return decide(resource.1);
     };
     if topic.contains(OWN_NAME) {
-        // It would match the ACLs that are meant for the own topics of each user.
+        // Such a name would match the ACLs that are meant for the own topics of each user.
         return Decision::NoMatch;
     }
     let levels = Vec::from_iter(topic.split('/'));
@@ -262,7 +262,7 @@ pub fn is_denied<A: Action>(shard: &Shard, caller: &Caller, name: &str) -> bool 
     )
 }
 
-/// Those of these operations that a client may do with a resource, for its own information.
+/// The operations among `operations` that a client may do with a resource, for its own information.
 pub fn allowed_operations<'a>(
     shard: &'a Shard,
     caller: &'a Caller,
@@ -309,7 +309,7 @@ pub(super) fn may_write_any(shard: &Shard, caller: &Caller) -> bool {
     let access = shard.security().access();
     let mut own =
         access.rules.iter().filter(|rule| rule.principal == "User:*" || caller.principal.is(&rule.principal));
-    // No topic has a space in its name, so only rules for many topics decide about such a name.
+    // No topic has a space in its name, so only ACLs for many topics decide about such a name.
     may_write(" ")
         || own.any(|rule| {
             may_write(&rule.name)
@@ -317,11 +317,11 @@ pub(super) fn may_write_any(shard: &Shard, caller: &Caller) -> bool {
         })
 }
 
-/// What a client may do with an open partition. While the rules stay the same, a check is one comparison.
+/// What a client may do with an open partition. While the ACLs stay the same, a check is one comparison.
 #[derive(Clone)]
 pub(super) struct Rights {
     topic: Arc<Topic>,
-    /// The version of the rules, and a bit for each operation that they allow.
+    /// The version of the ACLs, and a bit for each operation that they allow.
     allowed: Cell<(u64, u32)>,
 }
 

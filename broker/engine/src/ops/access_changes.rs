@@ -1,4 +1,4 @@
-//! Reads and changes users, rules and quotas, on the controller's core.
+//! Reads and changes users, ACLs and quotas, on the controller's core.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ impl NotChanged {
         NotChanged(ErrorKind::InvalidAccess, why.to_string())
     }
 
-    /// For any other error.
+    /// Converts any other error.
     pub fn of(error: impl HasKind) -> NotChanged {
         NotChanged(error.kind(), error.to_string())
     }
@@ -69,13 +69,14 @@ pub async fn quotas(shard: &Shard, _: Allowed<to::ListQuotas>) -> Quotas {
     Quotas(newest(shard).await.quotas.0.clone())
 }
 
-/// Waits until this node has the newest users and ACLs, so that a check sees a right that was just granted.
+/// Waits until this node has the newest users and ACLs, so that a check sees a permission that was just
+/// granted.
 #[boxed]
 pub async fn catch_up(shard: &Shard) {
     shard.decider().catch_up().await;
 }
 
-/// The users, rules and quotas with all changes that any node has confirmed. Without a quorum, what this node
+/// The users, ACLs and quotas with all changes that any node has confirmed. Without a quorum, what this node
 /// knows.
 async fn newest(shard: &Shard) -> Arc<Access> {
     catch_up(shard).await;

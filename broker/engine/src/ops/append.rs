@@ -24,7 +24,7 @@ use crate::shard::state::Shard;
 /// Where a batch is in the log.
 #[derive(Clone, Copy, Debug)]
 pub struct Stored {
-    /// Its first offset.
+    /// The batch's first offset.
     pub base_offset: i64,
     /// The first offset of the partition that may be read.
     pub start_offset: i64,
@@ -36,7 +36,7 @@ type Outcome = Result<Stored, AckError>;
 pub enum StoredLater {
     /// This core owns the partition.
     Here(Rc<Acked>),
-    /// Another core owns it.
+    /// Another core owns the partition.
     There(mailbox::Receiver<Outcome>),
 }
 

@@ -1,4 +1,4 @@
-//! Changes nodes, replicas, leaders and the feature level. It runs on the controller's shard.
+//! Changes nodes, replicas, leaders and the feature level. This module runs on the controller's shard.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

@@ -2,7 +2,7 @@
 
 use ringlog_broker_control::inside::Inside;
 use ringlog_replication::cluster::state::PartitionId;
-// The gateways do not depend on that crate.
+// Re-exported, because the gateways do not depend on `ringlog_replication`.
 pub use ringlog_replication::collections::{map_of, set_of};
 use ringlog_replication::levels;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! What is wrong with which node. It runs on the controller's shard.
+//! What is wrong with which node. This module runs on the controller's shard.
 
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::security::caller::Caller;

@@ -28,10 +28,10 @@ const FILLED_AT_ONCE: i64 = i32::MAX as i64;
 /// Why a batch was not imported.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
-    /// It will never be accepted.
+    /// The batch will never be accepted.
     #[error("{0}")]
     Invalid(String),
-    /// It may be accepted later.
+    /// The batch may be accepted later.
     #[error(transparent)]
     NotNow(#[from] ProduceError),
 }
@@ -75,7 +75,8 @@ impl Importer {
         is_wanted: &dyn Fn() -> bool,
     ) -> Result<(), ImportError> {
         self.check(header, batch).await?;
-        // Compaction has left it for its producer's sequence number. It must not begin a transaction.
+        // Compaction keeps an empty batch for its producer's sequence number. That batch must not begin a
+        // transaction.
         let emptied = (header.record_count == 0).then(|| compact::emptied(header));
         self.store(emptied.as_ref().unwrap_or(batch), is_wanted).await?;
         if self.log.id().is_records() {

@@ -18,7 +18,7 @@ use ringlog_storage::PartitionId;
 use super::partitions::LedPartition;
 use crate::shard::state::Shard;
 
-/// The replica in sync at which a client in this rack is to read, by this core's metadata. The leader comes
+/// The in-sync replica at which a client in this rack is to read, by this core's metadata. The leader comes
 /// first; several followers share the partitions.
 pub fn replica_in(shard: &Shard, caller: &Caller, id: PartitionId, rack: &str) -> Option<NodeId> {
     let (cluster, listener) = (shard.replicas()?.cluster(), caller.listener.key());

@@ -1,4 +1,5 @@
-//! The settings of the cluster, its racks, and the partitions that move. It runs on the controller's shard.
+//! The settings of the cluster, its racks, and the partitions that move. This module runs on the controller's
+//! shard.
 
 use std::collections::BTreeSet;
 

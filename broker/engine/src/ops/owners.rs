@@ -45,7 +45,7 @@ pub fn not_created(shard: &Shard, is_wanted: impl Fn(&str) -> bool) -> Vec<Arc<T
 /// Finds a partition of a topic, and the core that owns it.
 ///
 /// # Errors
-/// If it does not exist.
+/// If the partition does not exist.
 pub fn place(shard: &Shard, topic: &Topic, partition: i32) -> Result<(u32, PartitionId), ErrorKind> {
     let partition = u32::try_from(partition).ok().filter(|partition| *partition < topic.partitions);
     let partition = partition.ok_or(ErrorKind::UnknownTopic)?;

@@ -182,12 +182,12 @@ pub struct Reader {
     pub(super) partition: AllowedPartition<to::Consume>,
     rights: Rights,
     caller: Arc<Caller>,
-    /// The epoch of the leader, if it reads at a follower.
+    /// The epoch of the leader, if the client reads at a follower.
     followed: Option<i32>,
 }
 
 impl Reader {
-    /// For a partition that this core leads.
+    /// Creates a reader of a partition that this core leads.
     pub fn of(
         shard: &Shard,
         caller: &Arc<Caller>,
@@ -210,7 +210,7 @@ impl Reader {
         &self.caller
     }
 
-    /// Whether it reads at a follower.
+    /// Whether the client reads at a follower.
     pub(crate) fn is_near(&self) -> bool {
         self.followed.is_some()
     }

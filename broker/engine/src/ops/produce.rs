@@ -91,7 +91,7 @@ pub enum ProduceError {
     /// The node is stopping.
     #[error("the broker is shutting down; send it again")]
     Stopping,
-    /// The store refused it.
+    /// The store refused the batch.
     #[error(transparent)]
     Append(#[from] AppendError),
     /// Another node leads the partition, or too few replicas are in sync.
@@ -100,16 +100,16 @@ pub enum ProduceError {
     /// Batches before it are missing here, but a replica may have them, or this node has just refused them.
     #[error("this node has just begun to serve the partition, and may lack earlier batches; send it again")]
     NewLeader,
-    /// It is not the next batch of its producer.
+    /// The batch is not the next one of its producer.
     #[error(transparent)]
     Sequence(#[from] SequenceError),
-    /// Its records cannot be read.
+    /// The batch's records cannot be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    /// It is the first batch of a transaction, which may not have the partition.
+    /// The batch is the first of a transaction, which may not have the partition.
     #[error("the batch belongs to a transaction that does not have this partition; begin a new one")]
     NotInTransaction,
-    /// It is not a part of the transaction that its producer has open.
+    /// The batch is not a part of the transaction that its producer has open.
     #[error("the producer has an open transaction, and the batch does not belong to it")]
     InTransaction,
     /// The topic keeps the newest record of each key, and a record has none.
@@ -143,7 +143,7 @@ pub enum ProduceError {
     /// The broker must be able to take single records out of a scheduled batch.
     #[error("a scheduled record cannot be compressed, or be a part of a transaction")]
     NotPlain,
-    /// It was appended, and then not acknowledged.
+    /// The batch was appended, and then not acknowledged.
     #[error(transparent)]
     Unacked(#[from] AckError),
     /// The topic does not allow the timestamp of a record.
@@ -267,7 +267,7 @@ pub(super) fn produce_anywhere(
     let mut header = shard.store().check_up_to(partition, batch.bytes(), limit)?;
     let found = shard.store().find_duplicate(partition, &header);
     if !matches!(found, Ok(None)) {
-        // The producer relies on this reply, so a damaged header must not cause it. An append checks the CRC.
+        // The producer relies on this reply, so a corrupt header must not cause it. An append checks the CRC.
         verify_crc(&header, batch.bytes()).map_err(Unreadable::from)?;
     }
     if found.as_ref().is_err_and(|error| may_pass(shard, partition, error, checks)) {
@@ -333,8 +333,8 @@ fn check_transaction(
     }
 }
 
-/// Whether a batch with a wrong sequence number may be right later. If librdkafka hears of a gap, it sends
-/// all its open batches again in a new epoch, and those that are in a log already are doubled.
+/// Whether a batch with a wrong sequence number may be right later. If librdkafka learns of a gap, it sends
+/// all its open batches again in a new epoch, and those that are in a log already are duplicated.
 fn may_pass(shard: &Shard, partition: &Partition, error: &SequenceError, checks: Checks) -> bool {
     let Some(replicas) = shard.replicas() else { return false };
     let is_gap = matches!(error, SequenceError::OutOfOrder { .. } | SequenceError::Unknown(_));

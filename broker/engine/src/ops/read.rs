@@ -21,7 +21,7 @@ pub enum ReadFailure {
     /// The log cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The rules have changed while the client waited.
+    /// The ACLs have changed while the client waited.
     #[error(transparent)]
     Denied(#[from] Denied),
     /// Another node leads the partition. This one may be late, or lose its replica.
@@ -40,7 +40,8 @@ impl HasKind for ReadFailure {
 }
 
 impl ReadFailure {
-    /// The error for a client that cannot read. After damage, another replica leads soon if one is in sync.
+    /// The error for a client that cannot read. After corruption, another replica leads soon if one is in
+    /// sync.
     pub(super) fn of(shard: &Shard, partition: &Partition, error: ReadError) -> ReadFailure {
         match shard.replicas() {
             Some(replicas) if matches!(error, ReadError::Corrupt { .. }) && replicas.gives_up(partition) => {

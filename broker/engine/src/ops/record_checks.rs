@@ -97,7 +97,7 @@ fn read_here(done: &Decompressed, header: &BatchHeader, batch: &[u8], limit: usi
     }
     match check_records(header, records_section(batch), MAX_CHECK_STEPS) {
         Ok(walked) => walked.map(Ok),
-        // A wrong checksum means damage on the way. Otherwise the producer made an invalid batch.
+        // A wrong checksum means corruption in transit. Otherwise the producer made an invalid batch.
         Err(error) => Some(Err(verify_crc(header, batch).map_or_else(Unreadable::from, |()| error.into()))),
     }
 }
@@ -138,7 +138,7 @@ async fn read_on_worker<M: Lent>(memory: M, check: Check) -> (Option<M>, Read) {
 /// Runs other work on a stored or refused batch, which may decompress it, on a worker thread.
 ///
 /// # Errors
-/// That of the work, or why it did not finish.
+/// The error of the work, or why the work did not finish.
 pub async fn on_worker<T: Send + 'static>(
     batch: Bytes,
     work: impl FnOnce(&[u8]) -> Result<T, String> + Send + 'static,

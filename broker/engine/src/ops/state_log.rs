@@ -40,7 +40,7 @@ pub const BATCH_BYTES: usize = 256 << 10;
 /// have the name of such a log.
 const UNKNOWN_BYTES: usize = 1 << 20;
 
-/// A key and its value. Without a value, an earlier one is deleted.
+/// A key and its value. A tombstone (no value) deletes the key.
 pub type StateRecord = (Vec<u8>, Option<Vec<u8>>);
 
 /// Records that are in the log. Until they are durable, or this is dropped, no snapshot is written.
@@ -58,7 +58,7 @@ pub struct StateLog {
     epoch: i32,
     /// Writes that are not durable yet.
     writes: Cell<usize>,
-    /// It is closed when the last call of [`StateLog::write`] has returned.
+    /// This channel is closed when the last call of [`StateLog::write`] has returned.
     last_write: Cell<Option<oneshot::Receiver<()>>>,
     /// A snapshot is written, so other writes wait.
     is_in_snapshot: Cell<bool>,
@@ -133,7 +133,7 @@ impl StateLog {
     /// them. `see` returns whether it knows a record.
     ///
     /// # Errors
-    /// If it cannot be read now.
+    /// If the log cannot be read now.
     pub async fn read(&self, mut see: impl FnMut(&Record<'_>) -> bool) -> Result<(), ErrorKind> {
         let end = self.log.log_end();
         let committed = async {
@@ -255,7 +255,7 @@ impl StateLog {
                 batches.push(builder.finish_plain());
             }
             let pushed = builder.push(wall_clock_ms(), Some(&key), value.as_deref(), []);
-            // The members of a group want too much.
+            // The record is too large for a batch: the subscriptions of a group's members are too long.
             pushed.map_err(|_| ErrorKind::Internal)?;
         }
         if !builder.is_empty() {
@@ -293,7 +293,7 @@ impl StateLog {
                     self.written.set((bytes, 0));
                     self.snapshot_at.set(first);
                 }
-                // Not again before there is more to gain.
+                // After a failure, the next snapshot waits until the log has grown again.
                 Err(_) => self.written.set((snapshot, 0)),
             }
             self.is_in_snapshot.set(false);

@@ -1,5 +1,5 @@
-//! The nodes of the cluster and the replicas of a topic, as `ringlog cluster status` shows them. It runs on
-//! the controller's shard.
+//! The nodes of the cluster and the replicas of a topic, as `ringlog cluster status` shows them. This module
+//! runs on the controller's shard.
 
 use std::collections::BTreeMap;
 
@@ -163,7 +163,7 @@ pub struct QuorumStatus {
 /// A node in [`QuorumStatus`].
 pub struct QuorumNode {
     pub node: u32,
-    /// The id of its data folder.
+    /// The id of the node's data directory.
     pub data: u128,
     pub is_voter: bool,
     pub is_running: bool,

@@ -21,7 +21,7 @@ use crate::shard::state::Shard;
 pub struct Cursor {
     shard: Rc<Shard>,
     reader: Reader,
-    /// That of the reader.
+    /// The partition of the reader.
     partition: Rc<Partition>,
     /// The role of this node when the reader began.
     role: Role,
@@ -65,7 +65,7 @@ impl Cursor {
         };
         let resolved = resolve_here(shard, &partition, from).await?;
         let Resolved { offset, start_offset, .. } = resolved;
-        // What stands between the high watermark and the log end is waited for.
+        // A reader that starts between the high watermark and the log end waits for those records.
         let log_end = partition.log_end();
         if offset < start_offset || offset > log_end {
             return Err(ReadFailure::of(

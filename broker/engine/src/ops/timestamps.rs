@@ -13,12 +13,13 @@ use ringlog_storage::{PartitionConfig, TimestampType};
 /// A record is too old or too new for its topic.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTimestamp {
-    /// It is too far ahead of the broker's clock. The producer's clock may be wrong, or use another unit.
+    /// The timestamp is too far ahead of the broker's clock. The producer's clock may be wrong, or use
+    /// another unit.
     #[error(
         "a record's timestamp, {}, is later than the broker's clock, {}, by more than the topic's message.timestamp.after.max.ms of {most_ms}; timestamps are milliseconds since 1970; nothing of the batch was appended", Time(*timestamp_ms), Time(*now_ms)
     )]
     TooLate { timestamp_ms: i64, now_ms: i64, most_ms: u64 },
-    /// It is too far behind the broker's clock.
+    /// The timestamp is too far behind the broker's clock.
     #[error(
         "a record's timestamp, {}, is earlier than the broker's clock, {}, by more than the topic's message.timestamp.before.max.ms of {most_ms}; timestamps are milliseconds since 1970; nothing of the batch was appended", Time(*timestamp_ms), Time(*now_ms)
     )]

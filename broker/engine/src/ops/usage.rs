@@ -96,7 +96,7 @@ impl Loads {
             let (bytes, end) = (log.stored_bytes(), log.high_watermark() as u64);
             let offsets = self.ends.borrow().get(&log.id()).map_or(0.0, |samples| samples.per_second(end));
             let written = (offsets * bytes as f64 / (log.log_end() - log.disk_start()) as f64) as u64;
-            // For now its part of the reads of its topic.
+            // `read` starts as a weight: the log's part of the reads of its topic.
             let read = if log.role() == Role::Follows { 0 } else { written + 1 };
             all.push(ReplicaUsage { partition: cluster_id(log.id()), bytes, written, read });
         })

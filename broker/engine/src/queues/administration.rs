@@ -273,7 +273,7 @@ pub(super) async fn change(
     shard.cores().call(HOME_SHARD, there).await.ok_or(ErrorKind::ShuttingDown)?
 }
 
-/// Has tasks done that must all succeed.
+/// Runs tasks that must all succeed.
 pub(super) async fn in_partitions(
     shard: &Shard,
     group: &str,

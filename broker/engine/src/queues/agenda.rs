@@ -26,9 +26,9 @@ impl SettleSink for oneshot::Sender<Result<(), QueueError>> {
 pub(super) struct Agenda {
     /// The ids of the queues that have an update.
     pub changed: RefCell<BTreeSet<u64>>,
-    /// The ids of those that have dead letters, and no task for them.
+    /// The ids of the queues that have dead letters, and no task for them.
     pub with_letters: RefCell<BTreeSet<u64>>,
-    /// They wait for those updates.
+    /// The replies that wait for those updates.
     pub replies: RefCell<Vec<Box<dyn SettleSink>>>,
     /// The monotonic time of each queue's next tick, and its id.
     pub timers: RefCell<BTreeSet<(u64, u64)>>,

@@ -10,9 +10,9 @@ use ringlog_reactor::{Instant, now};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Consumer,
-    /// The only consumer.
+    /// The only consumer of the queue.
     Sole,
-    /// It takes records, and is no consumer.
+    /// The worker takes records, and is no consumer.
     Guest,
 }
 
@@ -26,7 +26,8 @@ impl Consumers {
         Consumers { all: RefCell::default(), last_used: Cell::new(now()) }
     }
 
-    /// Adds a worker, unless it is a guest. False: it or another one wants to be alone.
+    /// Adds a worker, unless it is a guest. Returns false if this or another worker wants to be the only
+    /// consumer.
     #[must_use]
     pub fn add(&self, worker: Worker, role: Role) -> bool {
         let mut all = self.all.borrow_mut();

@@ -23,7 +23,7 @@ use super::records::Records;
 use crate::ops::error::ErrorKind;
 
 pub(super) struct LiveQueue {
-    /// That of its entry in the metadata.
+    /// The id of the queue's entry in the metadata.
     pub id: u64,
     pub group: Arc<str>,
     pub records: Records,
@@ -35,19 +35,19 @@ pub(super) struct LiveQueue {
     pub consumers: Consumers,
     /// A task looks for records that have expired or are too many.
     pub is_shedding: Cell<bool>,
-    /// The last record that it has looked at, and when that expires.
+    /// The last record that the shedding task has looked at, and when that expires.
     pub last_expiry: Cell<Option<(i64, Option<i64>)>>,
     /// Why workers have rejected records, until their dead letters are stored. A crash loses the reasons.
     pub reasons: RefCell<BTreeMap<i64, String>>,
-    /// A task stores its dead letters.
+    /// Whether a task is storing the queue's dead letters.
     pub is_archiving: Cell<bool>,
-    /// Why they cannot be stored.
+    /// Why the dead letters cannot be stored.
     pub trouble: RefCell<String>,
-    /// The start of its last update that is committed.
+    /// The start of the queue's last update that is committed.
     pub stored_start: Cell<i64>,
     machine: RefCell<Queue>,
     config: RefCell<GroupConfig>,
-    /// Its time in the agenda.
+    /// The queue's time in the agenda.
     timer: Cell<Option<u64>>,
     ended: RefCell<Option<Box<QueueError>>>,
 }
@@ -178,7 +178,7 @@ impl LiveQueue {
         stored.await.ok_or(ErrorKind::ShuttingDown)?
     }
 
-    /// Its timer is due.
+    /// Runs the queue's timer, which is due.
     pub fn tick(&self) {
         self.clear_timer();
         self.change_and_wake(Queue::tick);
@@ -190,7 +190,7 @@ impl LiveQueue {
         }
     }
 
-    /// Ends its workers. It stores nothing any more.
+    /// Ends the queue's workers. The queue stores nothing after this.
     pub fn end(&self, why: QueueError) {
         self.clear_timer();
         self.ended.replace(Some(Box::new(why)));
@@ -198,7 +198,7 @@ impl LiveQueue {
     }
 
     /// # Errors
-    /// Why it has ended.
+    /// Why the queue has ended.
     pub fn check_running(&self) -> Result<(), QueueError> {
         self.ended.borrow().as_deref().cloned().map_or(Ok(()), Err)
     }

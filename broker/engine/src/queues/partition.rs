@@ -43,9 +43,9 @@ use crate::shard::state::Shard;
 pub(super) struct PartitionQueues {
     log: Rc<Partition>,
     state_log: StateLog,
-    /// By their ids.
+    /// The queues, by their ids.
     queues: RefCell<BTreeMap<u64, Rc<LiveQueue>>>,
-    /// The starts that a mirror has last given them, by their ids.
+    /// The starts that a mirror has last given the queues, by their ids.
     pub copied_starts: RefCell<BTreeMap<u64, i64>>,
     agenda: Rc<Agenda>,
     /// Only if the partition has a schedule log.

@@ -27,15 +27,16 @@ pub(super) struct Records {
     is_committed: bool,
     /// For the hashes of keys, so that a producer cannot make keys wait for each other.
     seed: u64,
-    /// The batch that workers take their records from. It is a copy, because a slice would pin log memory.
+    /// The batch that workers take their records from. The batch is a copy, because a slice would pin log
+    /// memory.
     current: RefCell<Option<Rc<IndexedBatch>>>,
 }
 
 /// What the machine must know about a batch.
 pub(super) enum Scanned {
-    /// It has no records for workers.
+    /// The batch has no records for workers.
     Nothing,
-    /// It has a record at each offset, and their keys do not matter.
+    /// The batch has a record at each offset, and their keys do not matter.
     Full,
     Indexed(Rc<IndexedBatch>),
 }
@@ -75,7 +76,7 @@ impl Records {
         Ok(self.batches_and_aborted(offsets).await?.0)
     }
 
-    /// Also returns their aborted transactions, if workers get only committed records.
+    /// Returns the batches, and also their aborted transactions, if workers get only committed records.
     pub async fn batches_and_aborted(
         &self,
         offsets: Range<i64>,
@@ -188,7 +189,7 @@ impl Records {
         let (mut batches, mut bytes, mut end) = (Vec::new(), 0, 0);
         let mut ahead = Vec::<Bytes>::new().into_iter();
         while let Some(wanted) = within(pieces, end..i64::MAX).next().filter(|_| bytes < DELIVERY_BYTES) {
-            // A small excerpt needs no read. That of a compressed batch may be larger than any batch.
+            // A small excerpt needs no read. The excerpt of a compressed batch may be larger than any batch.
             let excerpt = self.current_with(wanted.start).filter(|one| one.bytes() <= MAX_BATCH_BYTES);
             let batch = match excerpt {
                 Some(current) => excerpt_of(&current, pieces),
@@ -213,7 +214,8 @@ impl Records {
         Ok((batches, end))
     }
 
-    /// Whether [`Records::batches`] would wait for the object store. That is asked for them then.
+    /// Whether [`Records::batches`] would wait for the object store. If so, this requests the batches from
+    /// the store.
     pub fn is_loading(&self, offsets: &Range<i64>) -> bool {
         self.log.is_remote(offsets.start) && self.batches(offsets.clone()).now_or_never().is_none()
     }

@@ -28,7 +28,7 @@ pub struct Queues {
     shard: Rc<Shard>,
     partitions: Rc<RefCell<BTreeMap<PartitionId, Loading>>>,
     last_worker: Cell<u64>,
-    /// The records that they have in memory.
+    /// The records that the queues have in memory.
     open: Rc<Cell<usize>>,
 }
 

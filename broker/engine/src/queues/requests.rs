@@ -43,7 +43,7 @@ const KINDS: [ErrorKind; 12] = [
 pub(super) enum Task {
     /// Wait until the start of its queue is on stable storage.
     Begin,
-    /// Its queue has the newest settings then.
+    /// Counts the workers. The queue has the newest settings afterwards.
     CountWorkers,
     Describe,
     Reset(i64),
@@ -106,7 +106,7 @@ pub struct Measure {
     /// The records that wait for a worker.
     pub waiting: u64,
     pub consumers: u32,
-    /// For how long it has had no consumer, and no other use. A new leader begins at 0.
+    /// For how long the queue has had no consumer, and no other use. A new leader begins at 0.
     pub idle_ms: u64,
 }
 
@@ -172,7 +172,7 @@ pub(super) fn everywhere(shard: &Shard, topics: &[u64], task: &Task) -> Vec<(Par
     ids.map(|id| (id, task.clone())).collect()
 }
 
-/// Has tasks done for a group, and follows changes of leaders. Returns the results in their order.
+/// Runs tasks for a group, and follows changes of leaders. Returns the results in their order.
 pub(super) async fn run(shard: &Shard, group: &str, tasks: &[(PartitionId, Task)]) -> Vec<Outcome> {
     let last_applied = async |home: Rc<Shard>| home.quorum().map(|quorum| quorum.last_applied());
     let applied = shard.cores().call(HOME_SHARD, last_applied).await.flatten();

@@ -17,9 +17,9 @@ use crate::shard::state::Shard;
 /// What becomes of dead records.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Fate {
-    /// They are ready for a first delivery.
+    /// The records are ready for a first delivery.
     Redrive,
-    /// They are done.
+    /// The records are done.
     Discard,
 }
 

@@ -39,7 +39,7 @@ pub struct Scheduler {
     log: Rc<Partition>,
     records: Rc<Partition>,
     machine: RefCell<Schedule>,
-    /// Its part of [`Shard::scheduled`].
+    /// This scheduler's part of [`Shard::scheduled`].
     counted: Cell<usize>,
     /// The start of the log at the source of a mirror, for the progress that was last copied.
     copied_start: Cell<i64>,

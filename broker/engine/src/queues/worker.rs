@@ -41,28 +41,28 @@ pub struct Worker {
     queue: Rc<LiveQueue>,
     number: ringlog_queue::Worker,
     role: Role,
-    /// It gets no further records.
+    /// The worker gets no further records.
     is_retired: Cell<bool>,
     lock_ms: u64,
-    /// The leader epoch in which it has joined.
+    /// The leader epoch in which the worker has joined.
     epoch: i32,
     turn: Notify,
-    /// The version of the ACLs that allow it to use the group.
+    /// The version of the ACLs that allow the worker to use the group.
     checked: Cell<Option<u64>>,
-    /// It ends in an orderly way, so it has settled the records that it has looked at.
+    /// The worker ends in an orderly way, so it has settled the records that it has looked at.
     is_leaving: Cell<bool>,
-    /// The offsets that its last call has left to arrive from the object store.
+    /// The offsets that the worker's last call still awaits from the object store.
     loading: Cell<Option<Range<i64>>>,
 }
 
 /// What a call for records waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Waits {
-    /// It returns at least one.
+    /// The call returns at least one record.
     ForRecords,
-    /// It returns none only if the partition has none.
+    /// The call returns no record only if the partition has none.
     ForStore,
-    /// Also not for the object store, because its caller holds locks in other partitions.
+    /// The call waits not even for the object store, because its caller holds locks in other partitions.
     Never,
 }
 
@@ -70,7 +70,7 @@ pub enum Waits {
 #[derive(Default)]
 pub struct Jobs {
     pub pieces: Vec<Piece>,
-    /// They may have other records too, and lack those that compaction has removed.
+    /// The batches may have other records too, and lack those that compaction has removed.
     pub batches: Vec<Bytes>,
     /// The partition probably has more records for workers.
     pub has_more: bool,
@@ -120,7 +120,7 @@ impl Worker {
         })
     }
 
-    /// How long its locks last.
+    /// How long the worker's locks last.
     pub fn lock_ms(&self) -> u64 {
         self.lock_ms
     }
@@ -191,7 +191,7 @@ impl Worker {
         for Piece { offsets, deliveries } in pieces.iter_mut().filter(|piece| piece.offsets.end > end) {
             let rest = offsets.start.max(end)..offsets.end;
             offsets.end = rest.start;
-            // Its lock may have expired during the read.
+            // The lock may have expired during the read.
             let _ = self.settle(rest, *deliveries, Outcome::Unread, "");
         }
         pieces.retain(|piece| !piece.offsets.is_empty());
@@ -211,7 +211,8 @@ impl Worker {
                 changed.await;
                 continue;
             }
-            // With a suspect, it would keep the others from the suspects that it may not take.
+            // A worker with a suspect stays out of the line: it would keep the others from the suspects that
+            // it may not take.
             if waits && place.is_none() && !queue.machine().has_suspect(self.number) {
                 place = Some(queue.line.first_place(self.number, &self.turn).await);
             }
@@ -244,7 +245,7 @@ impl Worker {
     /// many partitions.
     pub async fn ready(&self) {
         if let Some(offsets) = self.loading.take() {
-            // The next call gets an error too.
+            // Ignores the error: `Worker::next` gets it again.
             let _ = Box::pin(self.load(offsets)).await;
         }
         loop {
@@ -264,7 +265,7 @@ impl Worker {
         !self.is_retired.get() && (!self.queue.config().has_single_active || is_active())
     }
 
-    /// It keeps its records, gets no others, and is no consumer any more.
+    /// Retires the worker: it keeps its records, gets no others, and stops being a consumer.
     pub fn retire(&self) {
         self.is_retired.set(true);
         self.queue.consumers.remove(self.number);

@@ -32,7 +32,7 @@ pub enum AckError {
     /// The disk is full, and the batch was removed from the log again.
     #[error("the disk is full; the batch was not appended, send it again later")]
     DiskFull,
-    /// Its topic was deleted.
+    /// The batch's topic was deleted.
     #[error("the topic was deleted")]
     Deleted,
     /// Another node leads the partition now. It may have the batch or not.
@@ -102,7 +102,7 @@ impl PendingAcks {
             queues.resize_with(index + 1, VecDeque::new);
         }
         let queue = &mut queues[index];
-        // All but those of a batch that was sent again come in the order of their offsets.
+        // Requests come in the order of their offsets, except for a batch that was sent again.
         let place = match queue.back() {
             Some(last) if last.appended.base_offset >= appended.base_offset => {
                 queue.partition_point(|waiting| waiting.appended.base_offset <= appended.base_offset)

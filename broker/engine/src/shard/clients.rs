@@ -45,7 +45,7 @@ impl Clients {
         let number = self.next.replace(self.next.get() + 1);
         let (client, serving) = begin(ConnectionId { home: self.shard.index(), number, version });
         self.connected.borrow_mut().insert(number, client);
-        // Without the box, the task would have memory for it twice.
+        // Without the box, the task would have memory for the future twice.
         let (this, serving) = (Rc::clone(self), Box::pin(serving));
         spawn(async move {
             serving.await;
@@ -62,7 +62,7 @@ impl Clients {
         client.downcast().ok()
     }
 
-    /// The shard of their core.
+    /// The shard of this core.
     pub fn shard(&self) -> &Shard {
         &self.shard
     }
@@ -72,7 +72,7 @@ impl Clients {
         self.connected.borrow().values().cloned().collect()
     }
 
-    /// The bytes of the others, by listener.
+    /// The bytes of the clients that have disconnected, by listener.
     pub fn departed(&self) -> [Transferred; Listener::COUNT] {
         *self.departed.borrow()
     }

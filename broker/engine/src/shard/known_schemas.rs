@@ -14,7 +14,7 @@ pub enum Part {
 }
 
 impl Part {
-    /// Its name, with which that of its subject ends.
+    /// The name of the part, which is also the end of its subject's name.
     pub fn name(self) -> &'static str {
         if self == Part::Key { "key" } else { "value" }
     }
@@ -36,7 +36,7 @@ impl KnownSchemas {
         self.changes.get() == changes && self.uses.borrow().contains(&wanted)
     }
 
-    /// `changes` is the number from before the question.
+    /// Adds a confirmed use. `changes` is the number from before the request to the registry.
     pub fn add(&self, changes: u64, confirmed: SchemaUse) {
         let mut uses = self.uses.borrow_mut();
         if self.changes.replace(changes) != changes || uses.len() >= MAX_KNOWN_SCHEMA_IDS {

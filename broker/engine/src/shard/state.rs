@@ -46,7 +46,7 @@ pub struct Shard {
     store: Store,
     topics: RefCell<TopicTable>,
     groups: RefCell<GroupTable>,
-    /// Those of a node that is alone. A cluster has them in its metadata.
+    /// The settings of a node that is alone. A cluster has them in its metadata.
     settings: RefCell<Arc<Settings>>,
     settings_changed: Notify,
     changed_keys: RefCell<ChangedKeys>,
@@ -74,7 +74,7 @@ pub struct Shard {
     replicas: Option<Rc<Replicas>>,
     /// The metadata quorum, on the controller's shard of such a node.
     quorum: OnceCell<Rc<Quorum>>,
-    /// Weak, because they have this shard.
+    /// Weak, because the services own this shard.
     services: OnceCell<Weak<Services>>,
 }
 
@@ -139,7 +139,7 @@ impl Shard {
         &self.health
     }
 
-    /// What it counts for metrics.
+    /// What the shard counts for metrics.
     pub fn meters(&self) -> &Rc<Meters> {
         &self.meters
     }
@@ -466,7 +466,7 @@ impl Shard {
                         let was_restoring = partition.config().is_restoring;
                         partition.set_config(config);
                         if was_restoring {
-                            // Its queues and its schedule have waited.
+                            // The partition's queues and schedule have waited for this change.
                             self.changed_queues.add((id.records(), None));
                         }
                     }
@@ -487,7 +487,7 @@ impl Shard {
             }
             TopicChange::Remove(topic) => {
                 let ids = topic.ids_of(self.index(), shards);
-                // Their new leaders may have the batches that still wait here.
+                // The new leaders of these partitions may have the batches that still wait here.
                 for partition in ids.filter_map(|id| self.store.partition(id)) {
                     self.disk_acks.leadership_lost(&partition);
                     self.memory_acks.leadership_lost(&partition);

@@ -45,7 +45,7 @@ pub async fn describe(
 /// Deletes a group and its offsets.
 ///
 /// # Errors
-/// If it has members, or does not exist.
+/// If the group has members, or does not exist.
 #[boxed]
 pub async fn delete(
     shard: &Shard,

@@ -16,7 +16,7 @@ pub enum Assignor {
 }
 
 impl Assignor {
-    /// The way with this name.
+    /// The assignor with this name.
     pub fn find(name: &str) -> Option<Assignor> {
         [Assignor::Uniform, Assignor::Range].into_iter().find(|known| known.name() == name)
     }
@@ -46,7 +46,7 @@ impl Assignor {
 /// What a member wants.
 pub struct Wish<'a> {
     pub topics: BTreeSet<u64>,
-    /// The partitions that it has.
+    /// The partitions that the member has.
     pub has: &'a BTreeSet<PartitionId>,
 }
 
@@ -58,7 +58,7 @@ fn uniform(members: &[Wish<'_>], wanted: &[Wanted]) -> Vec<BTreeSet<PartitionId>
     let partitions: usize = wanted.iter().map(|(_, partitions, _)| *partitions as usize).sum();
     let (share, mut left_over) = (partitions / members.len().max(1), partitions % members.len().max(1));
     let is_wanted = |member: &Wish<'_>, id: &PartitionId| {
-        // They are in the order of their ids.
+        // `wanted` is sorted by topic id, so a binary search works.
         let topic = wanted.binary_search_by_key(&id.topic, |(topic, ..)| *topic);
         member.topics.contains(&id.topic) && topic.is_ok_and(|at| id.partition < wanted[at].1)
     };

@@ -34,17 +34,17 @@ pub const SESSION: std::ops::RangeInclusive<Duration> = Duration::from_secs(6)..
 /// What a group does now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Phase {
-    /// It has no members.
+    /// The group has no members.
     #[default]
     Empty,
-    /// Its members join for the next generation.
+    /// The group's members join for the next generation.
     Joining {
-        /// Not before this.
+        /// The next generation does not begin before this time.
         from: Instant,
         /// Members that have not joined then are lost.
         until: Instant,
     },
-    /// Its leader assigns the partitions.
+    /// The group's leader assigns the partitions.
     Syncing {
         /// Members that have not asked for their partitions then are lost.
         until: Instant,
@@ -54,7 +54,7 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// Kafka's name for it.
+    /// Kafka's name for this phase.
     pub fn name(self) -> &'static str {
         match self {
             Phase::Empty => "Empty",
@@ -118,32 +118,32 @@ impl ClassicGroup {
         self.members.iter_mut().for_each(|member| member.refuse_waiting(ErrorKind::RebalanceInProgress));
     }
 
-    /// What it does now.
+    /// What the group does now.
     pub fn phase(&self) -> Phase {
         self.phase
     }
 
-    /// The kind of its members.
+    /// The kind of the group's members.
     pub fn protocol_type(&self) -> &str {
         &self.protocol_type
     }
 
-    /// Its last generation.
+    /// The group's last generation.
     pub fn generation(&self) -> i32 {
         self.generation
     }
 
-    /// The number of its members.
+    /// The number of the group's members.
     pub fn size(&self) -> usize {
         self.members.len()
     }
 
-    /// Whether it has members, or clients that are about to join.
+    /// Whether the group has members, or clients that are about to join.
     pub fn has_members(&self) -> bool {
         !self.members.is_empty() || !self.expected.is_empty()
     }
 
-    /// Whether its members may read a topic. Only consumers say which topics they want.
+    /// Whether the group's members may read a topic. Only consumers say which topics they want.
     pub fn reads(&self, topic: &str) -> bool {
         self.members.iter().any(|member| {
             let wanted = assignment::read_subscription(&member.wants(&self.protocol));
@@ -277,7 +277,7 @@ impl ClassicGroup {
         if was_leader {
             self.leader = id.clone();
         }
-        // What it wants may differ: Java's consumers put their last generation there.
+        // What the member wants may differ: Java's consumers put their last generation into the subscription.
         if self.phase == Phase::Stable && self.choose_protocol() == self.protocol {
             let mut joined = self.joined(&id, was_leader && can_skip);
             if was_leader && !can_skip {
@@ -317,7 +317,7 @@ impl ClassicGroup {
             if self.members.is_empty() {
                 return self.become_empty();
             }
-            // Their sessions decide.
+            // No member has joined yet, so the group waits for the session time-outs.
             self.phase = Phase::Joining { from: now, until: now + longest.max(FIRST_JOIN_WAIT) };
             return;
         };
@@ -474,7 +474,7 @@ impl ClassicGroup {
     /// A member shows that it runs.
     ///
     /// # Errors
-    /// If it must join again.
+    /// If the member must join again.
     pub fn heartbeat(
         &mut self,
         member: &str,
@@ -526,7 +526,7 @@ impl ClassicGroup {
         let is_silent = |member: &Member| member.alive_until <= now;
         let is_lost = |member: &Member| !member.waits() && (is_silent(member) || is_late);
         if self.members.iter().any(is_lost) {
-            // This ends with another look.
+            // `remove` ends with another tick.
             return self.remove(is_lost, now);
         }
         if let Phase::Joining { from, until } = self.phase {
@@ -561,7 +561,7 @@ impl ClassicGroup {
 
 /// When a client gets its reply.
 enum Admitted {
-    /// With the next generation. This is its place among the members.
+    /// With the next generation. The number is the client's index among the members.
     Next(usize),
     /// Now: it is a member of the present generation already, and wants the same as before.
     Now(Joined),
@@ -620,7 +620,7 @@ mod tests {
         assert!(group.join(join, begun, reply).is_none());
         group.tick(begun + seconds(1));
         let member = joined.try_recv().expect("a reply").expect("it has joined").member;
-        // It shows that it runs, and does not join again.
+        // The member shows that it runs, and does not join again.
         group.begin_joining(begun + seconds(1));
         for after in 2..200 {
             let now = begun + seconds(after);

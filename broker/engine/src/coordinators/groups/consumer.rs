@@ -74,20 +74,23 @@ impl Changes {
 pub(super) struct Member {
     pub(super) info: MemberInfo,
     pub(super) pattern: Option<Regex>,
-    /// Topics of the group that it may not see, so its pattern does not match them.
+    /// Topics of the group that the member may not see, so its pattern does not match them.
     pub(super) hidden: BTreeSet<u64>,
     pub(super) epoch: i32,
     pub(super) previous_epoch: i32,
     pub(super) assigned: BTreeSet<PartitionId>,
-    /// The epochs with which it got them. After a restart of the coordinator, its epoch at that time.
+    /// The epochs with which the member got its partitions. After a restart of the coordinator, its epoch at
+    /// that time.
     pub(super) since: BTreeMap<PartitionId, i32>,
-    /// It may still read them, until it says that it does not.
+    /// The partitions that the member must give back. It may still read them, until it reports that it has
+    /// stopped.
     pub(super) revoking: BTreeSet<PartitionId>,
     pub(super) target: BTreeSet<PartitionId>,
-    /// It is lost if it is silent until then. `None` after a restart of the coordinator, until the next tick.
+    /// The member is lost if it is silent until this time. `None` after a restart of the coordinator, until
+    /// the next tick.
     pub(super) alive_until: Option<Instant>,
-    /// It is lost if it has not given back its partitions then, or with the classic protocol not joined
-    /// again.
+    /// The member is lost if it has not given back its partitions then, or with the classic protocol not
+    /// joined again.
     pub(super) revoke_until: Option<Instant>,
 }
 
@@ -96,7 +99,7 @@ impl Member {
         self.epoch == epoch && self.revoking.is_empty() && self.assigned == self.target
     }
 
-    /// How long it may be silent.
+    /// How long the member may be silent.
     pub(super) fn session(&self) -> Duration {
         self.info.classic.as_ref().map_or(SESSION, |classic| Duration::from_millis(classic.session_ms as u64))
     }
@@ -119,12 +122,12 @@ impl ConsumerGroup {
         self.epoch
     }
 
-    /// The number of its members.
+    /// The number of the group's members.
     pub fn size(&self) -> usize {
         self.members.len()
     }
 
-    /// How its partitions are assigned.
+    /// How the group's partitions are assigned.
     pub fn assignor(&self) -> &'static str {
         self.assignor.name()
     }
@@ -133,7 +136,7 @@ impl ConsumerGroup {
         !self.members.is_empty()
     }
 
-    /// Kafka's name for what it does now.
+    /// Kafka's name for what the group does now.
     pub fn state(&self) -> &'static str {
         match self.is_settled() {
             _ if self.members.is_empty() => "Empty",
@@ -169,7 +172,7 @@ impl ConsumerGroup {
     /// A member shows that it runs. It also joins and leaves with this.
     ///
     /// # Errors
-    /// If it must join again, or asks for something that is not possible.
+    /// If the member must join again, or asks for something that is not possible.
     pub fn heartbeat(
         &mut self,
         heartbeat: Heartbeat,
@@ -219,7 +222,7 @@ impl ConsumerGroup {
         let is_same = *client == caller.client
             && caller.has_host(host)
             && (instance.is_none() || instance == member.info.instance.as_deref());
-        // What a pattern matches depends on the rules of the moment.
+        // The topics that a pattern matches depend on the current ACLs.
         if !is_same || member.pattern.is_some() || epoch != self.epoch || !member.is_settled(epoch) {
             return None;
         }
@@ -231,7 +234,7 @@ impl ConsumerGroup {
         if self.is_settled() { HEARTBEAT } else { HEARTBEAT_DURING_MOVES }
     }
 
-    /// Limits a member's pattern to the topics that the access rules show it now.
+    /// Limits a member's pattern to the topics that the ACLs show it now.
     fn hide_topics(&mut self, id: &str, table: &TopicTable, may_see: impl Fn(&str) -> bool) {
         let Some(member) = self.members.get_mut(id).filter(|member| member.pattern.is_some()) else { return };
         let is_hidden = |topic: &u64| table.find(*topic).is_some_and(|topic| !may_see(&topic.name));
@@ -256,7 +259,7 @@ impl ConsumerGroup {
                     _ if heartbeat.takes_over || member.info.classic.is_some() => {}
                     _ => return Err(ErrorKind::UnreleasedInstance),
                 }
-                // It gets the partitions that it had before its restart.
+                // The member gets the partitions that it had before its restart.
                 let earlier = earlier.clone();
                 let member = self.members.remove(&earlier).expect("it was just found");
                 self.changes.members.extend([earlier, id.clone()]);
@@ -363,7 +366,7 @@ impl ConsumerGroup {
         wanted
     }
 
-    /// The one that most members want.
+    /// The assignor that most members want.
     fn choose_assignor(&self) -> Assignor {
         let mut votes: BTreeMap<Assignor, usize> = BTreeMap::new();
         let named = self.members.values().filter_map(|member| member.info.assignor.as_deref());
@@ -424,7 +427,7 @@ impl ConsumerGroup {
         let member = self.members.get_mut(id).ok_or(ErrorKind::UnknownMember)?;
         self.changes.members.insert(id.clone());
         if *epoch == PAUSES && instance.is_some() {
-            // Its partitions wait for it, until its session ends.
+            // The member keeps its partitions until its session ends.
             member.epoch = PAUSES;
             member.assigned.append(&mut member.revoking);
         } else {
@@ -484,7 +487,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether its members read a topic.
+    /// Whether the group's members read a topic.
     pub fn reads(&self, topic: u64) -> bool {
         self.topics.contains_key(&topic)
     }
@@ -521,7 +524,7 @@ impl ConsumerGroup {
         std::mem::take(&mut self.changes)
     }
 
-    /// These changes were not stored.
+    /// Marks these changes as unstored again, after their write has failed.
     pub fn put_back(&mut self, changes: Changes) {
         self.changes.epoch |= changes.epoch;
         self.changes.members.extend(changes.members);

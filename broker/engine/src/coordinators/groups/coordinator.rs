@@ -177,7 +177,7 @@ impl GroupCoordinator {
                 group.idle_since_ms = None;
                 match &mut group.members {
                     Members::Consumer(members) => members.restore_epoch(epoch),
-                    // As above.
+                    // A late record must not replace the members that have joined since.
                     Members::Classic(later) if later.has_members() && later.generation() >= epoch => {}
                     Members::Classic(_) => group.members = Members::Consumer(ConsumerGroup::after(epoch)),
                 }
@@ -227,7 +227,7 @@ impl GroupCoordinator {
                     } else if !self.storing.borrow().contains(name)
                         && let Some(classic) = members.to_classic(&topics, now())
                     {
-                        // Its next generation replaces what the log has.
+                        // The next generation of the classic group replaces what the log has.
                         group.members = Members::Classic(classic);
                     }
                 }
@@ -345,7 +345,7 @@ impl GroupCoordinator {
     /// A member with the classic protocol shows that it runs.
     ///
     /// # Errors
-    /// If it must join again.
+    /// If the member must join again.
     pub fn classic_heartbeat(
         &self,
         group: Allowed<to::UseGroup, &str>,
@@ -360,7 +360,7 @@ impl GroupCoordinator {
     /// Changes the members of a classic group that must exist.
     ///
     /// # Errors
-    /// That of the change, or [`ErrorKind::UnknownMember`] if there is no such group.
+    /// The error of `change`, or [`ErrorKind::UnknownMember`] if there is no such group.
     pub(crate) fn with<T>(
         &self,
         group: &str,
@@ -374,7 +374,7 @@ impl GroupCoordinator {
     /// gets its reply. `topics` takes the place of those in the heartbeat.
     ///
     /// # Errors
-    /// If it must join again, or asks for something that is not possible.
+    /// If the member must join again, or asks for something that is not possible.
     #[boxed]
     pub async fn heartbeat(
         &self,
@@ -480,7 +480,7 @@ impl GroupCoordinator {
         Some((name.clone(), look(name, group)))
     }
 
-    /// As [`look`](Self::look). A group that does not exist has neither members nor offsets.
+    /// Works like [`look`](Self::look). A group that does not exist has neither members nor offsets.
     pub(crate) fn look_at<T>(&self, group: &str, look: impl FnOnce(&Group) -> T) -> T {
         look(self.groups.borrow().get(group).unwrap_or(&Group::default()))
     }
@@ -497,7 +497,7 @@ impl GroupCoordinator {
     /// Checks whether a client may commit offsets of these partitions, and notes that it runs.
     ///
     /// # Errors
-    /// If it may not.
+    /// If the client may not commit.
     pub(crate) fn admit_commit(
         &self,
         group: &str,
@@ -594,7 +594,7 @@ impl GroupCoordinator {
     /// Deletes a group and its offsets.
     ///
     /// # Errors
-    /// If it has members, or does not exist.
+    /// If the group has members, or does not exist.
     pub(super) async fn delete(&self, group: String) -> Result<(), ErrorKind> {
         let mut entries: Vec<Entry> = {
             let groups = self.groups.borrow();

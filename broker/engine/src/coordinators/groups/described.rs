@@ -6,26 +6,26 @@ use bytes::Bytes;
 #[derive(Clone, Debug)]
 pub struct Listed {
     pub name: String,
-    /// Kafka's name for what it does now.
+    /// Kafka's name for what the group does now.
     pub state: &'static str,
     /// The kind of its members, for example `consumer`.
     pub protocol_type: String,
-    /// Kafka's name for its protocol.
+    /// Kafka's name for the group's protocol.
     pub kind: &'static str,
 }
 
 /// A group.
 #[derive(Clone, Debug)]
 pub struct Described {
-    /// Kafka's name for what it does now.
+    /// Kafka's name for what the group does now.
     pub state: &'static str,
-    /// Its members assign the partitions, and not the broker.
+    /// The group's members assign the partitions, and not the broker.
     pub is_classic: bool,
     /// The kind of the members, for example `consumer`.
     pub protocol_type: String,
     /// How partitions are assigned.
     pub assignor: String,
-    /// Its generation or epoch.
+    /// The group's generation or epoch.
     pub epoch: i32,
     pub members: Vec<DescribedMember>,
 }
@@ -34,26 +34,26 @@ pub struct Described {
 #[derive(Clone, Debug, Default)]
 pub struct DescribedMember {
     pub id: String,
-    /// The name that it keeps over restarts.
+    /// The name that the member keeps over restarts.
     pub instance: Option<String>,
     /// The client's name for itself.
     pub client: String,
-    /// Its address.
+    /// The member's address.
     pub host: String,
-    /// Where it runs, if it says so.
+    /// Where the member runs, if it says so.
     pub rack: Option<String>,
-    /// It speaks the classic protocol.
+    /// The member speaks the classic protocol.
     pub is_classic: bool,
-    /// In a classic group: what it wants, and its partitions, in the format of its protocol.
+    /// In a classic group: what the member wants, and its partitions, in the format of its protocol.
     pub classic: (Bytes, Bytes),
-    /// Otherwise: its epoch, and the names and the pattern of the topics that it wants.
+    /// Otherwise: the member's epoch, and the names and the pattern of the topics that it wants.
     pub epoch: i32,
     /// See `epoch`.
     pub topics: Vec<String>,
     /// See `epoch`.
     pub pattern: Option<String>,
-    /// Its partitions, by the name of the topic.
+    /// The member's partitions, by the name of the topic.
     pub partitions: Vec<(String, Vec<i32>)>,
-    /// Those that it will have, if that is not the same.
+    /// The partitions that the member will have, if they differ from its present ones.
     pub target: Vec<(String, Vec<i32>)>,
 }

@@ -15,7 +15,7 @@ use crate::ops::error::ErrorKind;
 
 /// The members of a group. `mixed.rs` says how a group changes its protocol.
 pub enum Members {
-    /// They assign the partitions among themselves.
+    /// The members assign the partitions among themselves.
     Classic(ClassicGroup),
     /// The broker assigns the partitions.
     Consumer(ConsumerGroup),
@@ -26,9 +26,9 @@ pub struct Group {
     pub members: Members,
     /// The committed offsets, by topic and partition.
     pub offsets: BTreeMap<(String, i32), Committed>,
-    /// Those that open transactions commit when they end, by producer, topic and partition.
+    /// The offsets that open transactions commit when they end, by producer, topic and partition.
     pub pending: BTreeMap<(i64, String, i32), Committed>,
-    /// Since when it has no members, in Unix milliseconds.
+    /// Since when the group has no members, in Unix milliseconds.
     pub idle_since_ms: Option<i64>,
 }
 
@@ -47,7 +47,7 @@ impl Group {
         }
     }
 
-    /// The number of its members, and of its rebalances.
+    /// The number of the group's members, and of its rebalances.
     pub fn size_and_epoch(&self) -> (usize, i32) {
         match &self.members {
             Members::Classic(group) => (group.size(), group.generation()),
@@ -185,7 +185,7 @@ impl Group {
         self.pending.keys().any(|(_, name, number)| name == topic && *number == partition)
     }
 
-    /// Kafka's names for what it does, for the kind of its members, and for its protocol.
+    /// Kafka's names for what the group does, for the kind of its members, and for its protocol.
     pub fn summary(&self) -> (&'static str, &str, &'static str) {
         match &self.members {
             Members::Classic(group) => (group.phase().name(), group.protocol_type(), "classic"),

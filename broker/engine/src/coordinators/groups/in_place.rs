@@ -77,7 +77,7 @@ impl GroupCoordinator {
             OffsetEntry { group, topic, partition, value: committed }.encode(key, value);
             builder.push(at_ms, Some(key), Some(value), []).ok().map(drop)
         });
-        // This empties the builder in any case.
+        // `finish_plain` empties the builder in any case.
         let batch = (!builder.is_empty()).then(|| builder.finish_plain());
         has_all.and(batch)
     }

@@ -16,17 +16,17 @@ pub const CONSUMER: &str = "consumer";
 /// A client that wants to join a group.
 #[derive(Clone, Debug)]
 pub struct Join {
-    /// Its id; empty if it has none yet.
+    /// The client's id; empty if it has none yet.
     pub member: String,
-    /// The name that it keeps over restarts, if it has one.
+    /// The name that the client keeps over restarts, if it has one.
     pub instance: Option<String>,
     /// The client's name for itself.
     pub client: String,
-    /// Its address.
+    /// The client's address.
     pub host: String,
-    /// How long it may be silent.
+    /// How long the client may be silent.
     pub session: Duration,
-    /// How long it may take to join again.
+    /// How long the client may take to join again.
     pub rebalance: Duration,
     /// The kind of the members, for example `consumer`.
     pub protocol_type: String,
@@ -84,31 +84,31 @@ pub type SyncReply = Result<(String, String, Bytes), ErrorKind>;
 /// A heartbeat of a member whose partitions the broker assigns. `None`: as before.
 #[derive(Clone, Debug, Default)]
 pub struct Heartbeat {
-    /// Its id.
+    /// The member's id.
     pub member: String,
-    /// The epoch that it has; 0 to join, and negative to leave.
+    /// The epoch that the member has; 0 to join, and negative to leave.
     pub epoch: i32,
-    /// The name that it keeps over restarts, if it has one.
+    /// The name that the member keeps over restarts, if it has one.
     pub instance: Option<String>,
-    /// It replaces a member with that name, which may still run, as in a classic group.
+    /// The member replaces a member with that name, which may still run, as in a classic group.
     pub takes_over: bool,
-    /// Where it runs, if it says so.
+    /// Where the member runs, if it says so.
     pub rack: Option<String>,
     /// The client's name for itself.
     pub client: String,
-    /// Its address.
+    /// The member's address.
     pub host: String,
-    /// How long it may take to give partitions back.
+    /// How long the member may take to give partitions back.
     pub rebalance: Option<Duration>,
-    /// The names of the topics that it wants.
+    /// The names of the topics that the member wants.
     pub topics: Option<Vec<String>>,
-    /// It also wants the topics whose names match this regular expression. Empty: there is none.
+    /// The member also wants the topics whose names match this regular expression. Empty: there is none.
     pub pattern: Option<String>,
-    /// How it wants the partitions to be assigned.
+    /// How the member wants the partitions to be assigned.
     pub assignor: Option<String>,
-    /// The partitions that it reads.
+    /// The partitions that the member reads.
     pub owned: Option<BTreeSet<PartitionId>>,
-    /// This is the join of a member with the classic protocol.
+    /// Set if this heartbeat stands for the join of a member with the classic protocol.
     pub classic: Option<ClassicInfo>,
 }
 
@@ -119,7 +119,7 @@ pub struct Heard {
     pub epoch: i32,
     /// When the next heartbeat is due.
     pub next: Duration,
-    /// The partitions that it may read, if they have changed, or the client does not know them.
+    /// The partitions that the member may read, if they have changed, or the client does not know them.
     pub partitions: Option<BTreeSet<PartitionId>>,
 }
 
@@ -128,9 +128,9 @@ pub struct Heard {
 pub struct CommitAs<'a> {
     /// The id of the member; empty if the client is none.
     pub member: &'a str,
-    /// The name that it keeps over restarts.
+    /// The name that the member keeps over restarts.
     pub instance: Option<&'a str>,
-    /// Its generation or epoch; negative if the client is no member.
+    /// The client's generation or epoch; negative if the client is no member.
     pub generation: i32,
 }
 
@@ -138,7 +138,7 @@ impl CommitAs<'_> {
     /// A client that chooses its partitions itself needs no group for its offsets.
     ///
     /// # Errors
-    /// If it is a member of a group that does not exist any more.
+    /// If the client is a member of a group that does not exist any more.
     pub fn check_without_group(self) -> Result<(), ErrorKind> {
         if self.generation < 0 { Ok(()) } else { Err(ErrorKind::EarlierGeneration) }
     }
@@ -147,25 +147,25 @@ impl CommitAs<'_> {
 /// A member of a classic group.
 pub struct Member {
     pub id: String,
-    /// The name that it keeps over restarts.
+    /// The name that the member keeps over restarts.
     pub instance: Option<String>,
     /// The client's name for itself.
     pub client: String,
-    /// Its address.
+    /// The member's address.
     pub host: String,
-    /// How long it may be silent.
+    /// How long the member may be silent.
     pub session: Duration,
-    /// How long it may take to join again.
+    /// How long the member may take to join again.
     pub rebalance: Duration,
-    /// How partitions can be assigned, with what it wants.
+    /// How partitions can be assigned, with what the member wants.
     pub protocols: Vec<(String, Bytes)>,
-    /// Its partitions.
+    /// The member's partitions.
     pub assignment: Bytes,
-    /// It is lost if it is silent until then.
+    /// The member is lost if it is silent until then.
     pub alive_until: Instant,
-    /// It waits for the next generation.
+    /// The member waits for the next generation.
     pub joining: Option<oneshot::Sender<JoinReply>>,
-    /// It waits for its partitions.
+    /// The member waits for its partitions.
     pub syncing: Option<oneshot::Sender<SyncReply>>,
 }
 
@@ -220,13 +220,13 @@ impl Member {
         }
     }
 
-    /// What it wants with this protocol.
+    /// What the member wants with this protocol.
     pub fn wants(&self, protocol: &str) -> Bytes {
         let found = self.protocols.iter().find(|(name, _)| name == protocol);
         found.map_or_else(Bytes::new, |(_, wants)| wants.clone())
     }
 
-    /// Whether it keeps this name over restarts.
+    /// Whether the member keeps this name over restarts.
     pub fn is_instance(&self, instance: Option<&str>) -> bool {
         instance.is_some() && self.instance.as_deref() == instance
     }
@@ -252,7 +252,7 @@ impl Member {
         self.alive_until = now + self.session;
     }
 
-    /// Whether it waits for a reply, so that it cannot show that it runs.
+    /// Whether the member waits for a reply, so that it cannot show that it runs.
     pub fn waits(&self) -> bool {
         self.joining.is_some() || self.syncing.is_some()
     }

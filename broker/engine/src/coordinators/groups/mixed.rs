@@ -223,7 +223,7 @@ impl ConsumerGroup {
     /// A member with the classic protocol shows that it runs.
     ///
     /// # Errors
-    /// If it must join again. Only so it can give partitions back, or get more.
+    /// If the member must join again. Only by joining can it give partitions back, or get more.
     pub fn classic_heartbeat(&mut self, client: CommitAs<'_>, now: Instant) -> Result<(), ErrorKind> {
         self.hear_classic(client, now)?;
         let member = &self.members[client.member];

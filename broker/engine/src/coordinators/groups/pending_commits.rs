@@ -1,5 +1,5 @@
-//! The offsets that are being stored. Who asks for them meanwhile must ask again: with the earlier ones, the
-//! next member of the group would go back.
+//! The offsets that are being stored. A client that reads them meanwhile must ask again: with the earlier
+//! offsets, the next member of the group would read records twice.
 
 use std::cell::{Cell, RefCell};
 use std::collections::hash_map::Entry;
@@ -25,7 +25,7 @@ pub struct Arriving {
     hasher: RandomState,
 }
 
-/// While this exists, the offsets arrive.
+/// A guard: while it exists, its offsets count as being stored.
 pub struct Arrival<'a> {
     arriving: &'a Arriving,
     hashes: Vec<u64>,

@@ -59,8 +59,8 @@ pub type Place = (String, i32);
 pub struct TransactionCoordinator {
     log: StateLog,
     transactions: RefCell<BTreeMap<String, Transaction>>,
-    /// The epochs with which producers have asked for their current one, or that they had when their
-    /// transaction took too long. If they do not know the current one, they ask with that.
+    /// The previous epoch of each producer: the one with which it asked for its current epoch, or that it had
+    /// when its transaction timed out. A producer that does not know its current epoch asks with this one.
     asked_with: RefCell<BTreeMap<String, i16>>,
     /// The producers whose epochs were used up, and what they got then. If that reply was lost, they ask
     /// again.
@@ -79,7 +79,7 @@ pub struct TransactionCoordinator {
     joining: RefCell<BTreeMap<(String, Producer), BTreeSet<Place>>>,
 }
 
-/// The right to change an id.
+/// The exclusive permission to change a transactional id.
 struct Turn {
     coordinator: Rc<TransactionCoordinator>,
     id: String,
@@ -285,7 +285,7 @@ impl TransactionCoordinator {
                     Phase::Ongoing => self.decide(id, decided(transaction, is_commit, renews)).await?,
                     Phase::Ended(was) if was == is_commit && !renews => return Ok(producer),
                     Phase::Ending(was) if was == is_commit && !renews => transaction,
-                    // It has written nothing, and only wants a new epoch.
+                    // The producer has written nothing, and only wants a new epoch.
                     Phase::Empty | Phase::Ended(_) if renews && !is_commit => {
                         self.decide(id, decided(transaction, false, true)).await?
                     }
@@ -320,7 +320,7 @@ impl TransactionCoordinator {
                 done.send(Ok(next));
                 return this.store_later(turn, ended).await;
             }
-            // Its epochs are used up. The new id must be durable first.
+            // The producer's epochs are used up. The new id must be durable first.
             let stored = this.store(&turn.id, ended).await;
             if stored.is_ok() {
                 this.replaced.borrow_mut().insert(turn.id.clone(), (producer, next));
@@ -345,7 +345,7 @@ impl TransactionCoordinator {
         let ids: Vec<String> = self.transactions.borrow().keys().cloned().collect();
         for id in ids.iter().filter(|id| is_unused(id)) {
             let Ok(_turn) = self.turn(id).await else { continue };
-            // Its producer may have come back meanwhile.
+            // The producer of the id may have come back meanwhile.
             if is_unused(id) && self.log.write(vec![encode(id, None)]).await.is_ok() {
                 self.forget(id);
             }
@@ -567,7 +567,7 @@ impl TransactionCoordinator {
             if this.finish(&id, transaction).await.is_ok()
                 && let Some(epoch) = late
             {
-                // Its producer may go on, as long as no other one has the id.
+                // The producer may go on, as long as no other producer has the id.
                 this.asked_with.borrow_mut().insert(id, epoch);
             }
         })
