@@ -15,13 +15,13 @@ use ringlog_replication::quorum::voter::NodeId;
 
 use crate::limits::{MAX_SYMPTOM_BYTES, MAX_SYMPTOMS, SYMPTOMS_KEPT_FOR};
 
-/// What can be wrong with a node. docs/monitoring.md lists the words.
+/// What can be wrong with a node. docs/monitoring.md lists the name of each cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     DiskHangs,
     StorageFailed,
     CoreHangs,
-    /// It was down a moment ago, and waits whether it stays well.
+    /// The node was down a moment ago, and waits to see whether it stays healthy.
     OnProbation,
     DiskFull,
     ReplicaMissing,
@@ -33,7 +33,7 @@ pub enum Cause {
     Recovering,
     SideFiles,
     ListenerMissing,
-    /// It runs, and says nothing about itself.
+    /// The node runs, and reports nothing about its health.
     Unknown,
 }
 
@@ -58,13 +58,13 @@ impl Cause {
         }
     }
 
-    /// The word for programs.
+    /// The name of the cause, for programs.
     pub fn word(self) -> &'static str {
         self.row().0
     }
 
-    /// A symptom with this cause. Its words are cut so that it fits into a small packet: large ones may be
-    /// lost.
+    /// A symptom with this cause. Its message is cut so that the symptom fits into a small packet: large ones
+    /// may be lost.
     pub fn symptom(self, mut words: String) -> Symptom {
         let (cause, severity) = self.row();
         words.truncate(words.floor_char_boundary(MAX_SYMPTOM_BYTES));

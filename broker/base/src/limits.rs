@@ -16,7 +16,7 @@ pub const MAX_CONNECTIONS: usize = 20_000;
 /// that it uses.
 pub const SHARDS_FOR_MAX_CONNECTIONS: usize = 8;
 
-/// One of those limits, for a node with so many shards.
+/// Scales a limit of connections for a node with this many shards.
 pub const fn connections_for(limit: usize, shards: usize) -> usize {
     if shards > SHARDS_FOR_MAX_CONNECTIONS { limit * shards / SHARDS_FOR_MAX_CONNECTIONS } else { limit }
 }
@@ -39,7 +39,7 @@ pub const MAX_HANDSHAKES: usize = 1_024;
 /// start.
 pub const MAX_FURTHER_HANDSHAKES: usize = 10_000;
 
-/// A client whose address has too many connections has so long to get that as its answer.
+/// A client whose address has too many connections gets this much time to receive the refusal.
 pub const REFUSED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Bytes that may wait to be sent on one connection. Above this, the broker reads no more of its requests.
@@ -66,7 +66,7 @@ pub const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
 /// and a client that reads slowly holds them.
 pub const ENCRYPTED_BYTES: usize = 64 << 10;
 
-/// The most threads for handshakes of TLS and for logins.
+/// The most threads for handshakes of TLS and for authentication.
 pub const HANDSHAKE_WORKERS: usize = 4;
 
 /// How often the files with certificates and other secrets are read again.
@@ -88,10 +88,10 @@ pub const ISSUER_ANSWERS_WITHIN: Duration = Duration::from_secs(10);
 /// The longest answer of an issuer.
 pub const MAX_ISSUER_BYTES: u64 = 1 << 20;
 
-/// A failed login is answered after this time, as in Kafka.
+/// A failed authentication is answered after this time, as in Kafka.
 pub const FAILED_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 
-/// After so many failed logins of an address, each further one waits a second longer.
+/// After so many failed authentications of an address, each further one waits a second longer.
 pub const QUICK_FAILURES: u64 = 5;
 
 /// The longest of these pauses. After five seconds, clients would report a time-out and not the failure.
@@ -100,22 +100,22 @@ pub const MAX_LOGIN_PAUSE: Duration = Duration::from_secs(4);
 /// One machine may try one password of one user in this time.
 pub const GUESS_EVERY: Duration = Duration::from_millis(500);
 
-/// It may be ahead of that by so many.
+/// A machine may try this many passwords ahead of that rate.
 pub const QUICK_GUESSES: u32 = 10;
 
 /// The most pairs of a machine and a user whose wrong passwords are counted.
 pub const MAX_GUESSED_USERS: usize = 10_000;
 
-/// The failed logins of an address are forgotten after so long without one.
+/// The failed authentications of an address are forgotten after so long without one.
 pub const FAILURES_KEPT_FOR: Duration = Duration::from_secs(60);
 
-/// The most addresses whose failed logins are counted. Further ones get the longest pause.
+/// The most addresses whose failed authentications are counted. Further ones get the longest pause.
 pub const MAX_FAILING_ADDRESSES: usize = 1_000;
 
 /// With authentication, another machine may have so many connections unless a setting says otherwise.
 pub const MAX_CONNECTIONS_PER_ADDRESS: usize = 1_000;
 
-/// The most bytes of all users, rules and quotas: about 7,000 users, or 25,000 rules. A snapshot of the
+/// The most bytes of all users, ACLs and quotas: about 7,000 users, or 25,000 ACLs. A snapshot of the
 /// metadata is one batch, and has 100,000 partitions too.
 pub const MAX_ACCESS_BYTES: usize = 4 << 20;
 
@@ -129,7 +129,8 @@ pub const MAX_QUEUES_OF_GROUP: usize = 1_000;
 /// If the queues of a core have more records in memory, their windows shrink. That is about 64 MiB.
 pub const MAX_OPEN_RECORDS: usize = 400_000;
 
-/// The window of a queue then, and the most records that it may delay.
+/// The window of a queue while its core is above that limit, and the most records that the queue may delay
+/// then.
 pub const LEAST_WINDOW: usize = 100;
 
 /// The most records that wait for their due time on one core. Each takes about 30 bytes.
@@ -138,16 +139,16 @@ pub const MAX_SCHEDULED_RECORDS: usize = 1_000_000;
 /// What the broker may add to a scheduled record.
 pub const SCHEDULE_MARK_BYTES: usize = 1 << 10;
 
-/// The most bytes of one of them.
+/// The most bytes of one user, ACL or quota.
 pub const MAX_ACCESS_ENTRY_BYTES: usize = 2 << 10;
 
-/// So many changes of them are one command, which must fit into a packet between nodes.
+/// This many changes of users, ACLs and quotas form one command, which must fit into a packet between nodes.
 pub const ACCESS_CHANGES_TOGETHER: usize = 400;
 
 /// The most audit records of a core that wait to be written. Further ones are only counted.
 pub const MAX_AUDIT_RECORDS: usize = 1_000;
 
-/// Repetitions of a login or a refusal within this time are one audit record.
+/// Repetitions of an authentication or a refusal within this time are one audit record.
 pub const AUDIT_REPEATED_FOR: Duration = Duration::from_secs(10);
 
 /// A client may use its quota of so much time at once. A request that waits looks so often whether its quota
@@ -284,7 +285,7 @@ pub const MAX_WAITING_CHANGES: usize = 64;
 /// At the start, how long the broker waits for a port that is still in use.
 pub const PORT_FREE_WITHIN: Duration = Duration::from_secs(1);
 
-/// How often it tries that port.
+/// How often the broker tries that port.
 pub const PORT_TRIED_EVERY: Duration = Duration::from_millis(10);
 
 /// At the stop, how long the broker waits until its replies are sent.
@@ -321,7 +322,7 @@ pub const MAX_PEER_HANDSHAKES: usize = 64;
 /// How often a start that waits for other nodes checks whether a signal asks it to end.
 pub const SIGNAL_CHECKED_EVERY: Duration = Duration::from_millis(50);
 
-/// How often a broker writes a heartbeat into a data folder that several machines can mount.
+/// How often a broker writes a heartbeat into a data directory that several machines can mount.
 pub const FOLDER_HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
 /// After so many missing heartbeats, another broker may take the folder.
 pub const FOLDER_HEARTBEATS_MISSED: u32 = 5;
@@ -351,7 +352,7 @@ pub const LOAD_SAMPLED_EVERY: Duration = Duration::from_secs(10);
 pub const LOAD_MEAN_OVER: Duration = Duration::from_secs(300);
 /// How often `balance.auto` looks at the cluster.
 pub const AUTO_BALANCE_EVERY: Duration = Duration::from_secs(600);
-/// For how long it leaves a partition where a balance has put it.
+/// For how long `balance.auto` leaves a partition where a balance has put it.
 pub const MOVED_STAYS_FOR: Duration = Duration::from_secs(3_600);
 /// The longest time for which batches wait for a planned election.
 pub const HELD_BACK_FOR: Duration = Duration::from_millis(250);
@@ -394,7 +395,7 @@ pub const MAX_MIRROR_NAME_BYTES: usize = 64;
 pub const MAX_MIRROR_PROBLEMS: usize = 20;
 /// How often a mirror looks for new topics, settings, ACLs and offsets of groups at its source.
 pub const MIRROR_LOOKS_EVERY: Duration = Duration::from_secs(5);
-/// How often it does so during a promotion, and after an error.
+/// How often a mirror looks at its source during a promotion, and after an error.
 pub const MIRROR_RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How long a fetch of a mirror waits for records, and how often a shard looks which partitions it leads.
 pub const MIRROR_FETCH_WAIT: Duration = Duration::from_millis(500);
@@ -404,7 +405,7 @@ pub const MIRROR_FETCH_BYTES: (usize, usize) = (8 << 20, 2 << 20);
 pub const MIRRORED_GROUPS_AT_ONCE: usize = 100;
 /// The longest reply of a source.
 pub const MAX_SOURCE_REPLY_BYTES: usize = 128 << 20;
-/// How long a source has to accept a connection and its login, and to answer a request.
+/// How long a source has to accept a connection and its authentication, and to answer a request.
 pub const SOURCE_WITHIN: (Duration, Duration) = (Duration::from_secs(8), Duration::from_secs(30));
 /// A promotion waits until the source has had no new record for so long.
 pub const SOURCE_QUIET_FOR: Duration = Duration::from_secs(3);
@@ -427,7 +428,7 @@ pub const SENT_AGAIN_WITHIN: Duration = Duration::from_secs(3);
 /// A node that stops waits at most this long for the commit of its batches. All new batches wait meanwhile,
 /// so one slow replica must not make it longer.
 pub const HANDED_OVER_WITHIN: Duration = Duration::from_millis(40);
-/// How often it checks that.
+/// How often a stopping node checks whether its batches are committed.
 pub const HAND_OVER_CHECKED_EVERY: Duration = Duration::from_millis(1);
 /// Clients that write to a node find the next leaders within this time after its fence.
 pub const CLIENTS_MOVE_WITHIN: Duration = Duration::from_secs(1);
@@ -474,7 +475,7 @@ pub const SNAPSHOT_AFTER_BYTES: usize = 2 << 10;
 /// snapshot.
 pub const COORDINATOR_LOG_BYTES: usize = 1 << 20;
 
-/// How long a node with a new data folder waits until the last one with its number is fenced.
+/// How long a node with a new data directory waits until the last one with its number is fenced.
 pub const NUMBER_FREE_WITHIN: Duration = Duration::from_secs(10);
 
 /// A node that is silent for so long leads nothing any more.
@@ -635,7 +636,7 @@ pub const PROBE_EVERY: Duration = Duration::from_secs(5);
 pub const SYMPTOMS_KEPT_FOR: Duration = Duration::from_millis(750);
 /// The most symptoms of another node that are kept.
 pub const MAX_SYMPTOMS: usize = 16;
-/// The most bytes of the words of a symptom.
+/// The most bytes of the message of a symptom.
 pub const MAX_SYMPTOM_BYTES: usize = 500;
 /// A node waits so long for a data directory that has gone, before it starts again with an empty one.
 pub const DIRECTORY_AWAITED_FOR: Duration = Duration::from_secs(30);
@@ -680,7 +681,7 @@ pub const MAX_HTTP_JOBS: usize = 4_096;
 pub const MAX_HTTP_JOBS_BYTES: usize = 128 << 20;
 /// For so long a good password or token is not checked again, and an unused inner client is kept.
 pub const HTTP_USER_KEPT_FOR: Duration = Duration::from_secs(60);
-/// The most logins that are remembered, and the most inner clients that are kept.
+/// The most authentications that are remembered, and the most inner clients that are kept.
 pub const MAX_HTTP_USERS: usize = 1_024;
 /// The most bytes in which a node names the user of an inner client, with all groups of a token.
 pub const MAX_INNER_CLIENT_BYTES: usize = 2 * MAX_ADMIN_REQUEST_BYTES;
@@ -712,7 +713,7 @@ pub const MAX_SCHEMA_IDS_IN_A_BATCH: usize = 1_000;
 pub const MAX_KNOWN_SCHEMA_IDS: usize = 65_536;
 /// A core logs at most one refusal for a schema id in this time.
 pub const SCHEMA_REFUSAL_LOGGED_EVERY: Duration = Duration::from_secs(10);
-/// Cores wait with further questions about schema ids while the registry has not begun with so many.
+/// The most requests about schema ids that wait for the registry. Cores wait before they send more.
 pub const WAITING_SCHEMA_QUESTIONS: usize = 256;
 
 // The console.
@@ -731,7 +732,8 @@ pub const CONSOLE_SEARCH_RECORDS: i64 = 2_000_000;
 pub const MAX_CONSOLE_PARTITIONS: usize = 256;
 /// The newest records of each partition of the audit topic that are listed.
 pub const CONSOLE_AUDIT_RECORDS: u64 = 200;
-/// The overview looks for changes among so many audit records of each partition. Most of them are logins.
+/// The overview looks for changes among so many audit records of each partition. Most of them are
+/// authentications.
 pub const CONSOLE_CHANGES_AMONG: u64 = 5_000;
 /// The overview waits so long for the audit topic, because it is needed most when the cluster is not well.
 pub const CONSOLE_CHANGES_WITHIN: Duration = Duration::from_secs(1);
@@ -752,7 +754,7 @@ pub const HISTORY_TIERS: [(Duration, usize); 3] =
 pub const HISTORY_NAMES: usize = 200;
 /// The most memory of the history.
 pub const MAX_HISTORY_BYTES: usize = 8 << 20;
-/// The most slots that one question asks for.
+/// The most slots that one request asks for.
 pub const MAX_HISTORY_SLOTS: usize = 10_000;
 /// The most bytes of the figures of one node.
 pub const MAX_FIGURES_BYTES: usize = 64 << 20;
@@ -774,9 +776,9 @@ pub const CORE_ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 pub const CORE_HANGS_AFTER: Duration = Duration::from_secs(30);
 /// The most consumer groups, and the most queues, with series of their own.
 pub const MAX_NAMED_GROUPS: usize = 1_000;
-/// The most committed offsets in one question about their lag.
+/// The most committed offsets in one request about their lag.
 pub const MAX_BACKLOGS: usize = 512;
-/// Time limit for the answer of another node to it.
+/// Time limit for the answer of another node to a request about lag.
 pub const BACKLOGS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Before a node stops, the clients of its gateways have so long to store their sessions and leave.

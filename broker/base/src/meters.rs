@@ -12,22 +12,22 @@ use ringlog_reactor::Latencies;
 
 use crate::config::PROTOCOLS;
 
-/// A port for clients: that of Ringlog's own protocol, or of one in [`PROTOCOLS`].
+/// A port for clients: for Ringlog's own protocol, or for one in [`PROTOCOLS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Listener(usize);
 
 impl Listener {
-    /// That of Ringlog's own protocol.
+    /// The listener of Ringlog's own protocol.
     pub const NATIVE: Listener = Listener(0);
-    /// How many there are.
+    /// The number of listeners.
     pub const COUNT: usize = 1 + PROTOCOLS.len();
 
-    /// All of them, in the order of their indexes.
+    /// All listeners, in the order of their indexes.
     pub fn all() -> [Listener; Listener::COUNT] {
         std::array::from_fn(Listener)
     }
 
-    /// That of the protocol with this name.
+    /// The listener of the protocol with this name.
     pub const fn named(name: &str) -> Listener {
         let mut row = 0;
         while !PROTOCOLS[row].name.eq_ignore_ascii_case(name) {
@@ -36,12 +36,12 @@ impl Listener {
         Listener(1 + row)
     }
 
-    /// Its place in a table.
+    /// The listener's place in a table.
     pub fn index(self) -> usize {
         self.0
     }
 
-    /// Its name in labels.
+    /// The listener's name in labels.
     pub fn name(self) -> &'static str {
         self.0.checked_sub(1).map_or("native", |row| PROTOCOLS[row].name)
     }
@@ -50,9 +50,9 @@ impl Listener {
 /// A kind of request in one protocol. `Protocol` is a type of that protocol's crate, which may thus implement
 /// this for the kinds of another crate.
 pub trait RequestKind<Protocol>: Copy + Debug {
-    /// Where it arrives.
+    /// Where the request kind arrives.
     const LISTENER: Listener;
-    /// Its number in the protocol.
+    /// The request kind's number in the protocol.
     fn number(self) -> u8;
 }
 
@@ -117,7 +117,7 @@ impl Meters {
         self.of(kind, |requests| requests.count += 1);
     }
 
-    /// Its reply is in the outbox.
+    /// The reply to a request is in the outbox.
     pub fn replied<P>(&self, kind: impl RequestKind<P>, after: Duration) {
         self.of(kind, |requests| requests.latencies.record(after));
     }

@@ -87,7 +87,7 @@ pub enum OptionalListen {
 /// Reads `none`, or an address as [`parse_listen`] does.
 ///
 /// # Errors
-/// Those of [`parse_listen`].
+/// The errors of [`parse_listen`].
 pub fn parse_optional_listen(text: &str) -> Result<OptionalListen, ConfigError> {
     if text.trim().eq_ignore_ascii_case("none") {
         Ok(OptionalListen::Off)

@@ -17,16 +17,17 @@ pub struct ClusterConfig {
     pub node: u32,
     /// The address to listen on for other nodes.
     pub listen: NodeAddress,
-    /// Where it finds them.
+    /// How the node finds the other nodes.
     pub begin: Begin,
 }
 
-/// How a node with an empty data folder gets into a cluster.
+/// How a node with an empty data directory gets into a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Begin {
-    /// It founds one with these nodes. They are the addresses for each other, in the order of their numbers.
+    /// The node founds a cluster with these nodes. The list has their peer addresses, in the order of their
+    /// numbers.
     With(Vec<NodeAddress>),
-    /// It joins the cluster of one of these nodes.
+    /// The node joins the cluster of one of these nodes.
     Join(Vec<NodeAddress>),
 }
 

@@ -44,7 +44,7 @@ impl Cores {
     /// CPUs are listed.
     ///
     /// # Errors
-    /// Those of [`assign`](Cores::assign).
+    /// The errors of [`assign`](Cores::assign).
     pub fn assign_within(
         &self,
         allowed: &[usize],

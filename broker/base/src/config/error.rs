@@ -30,7 +30,7 @@ pub enum ConfigError {
     /// `--memory` does not fit the machine, or the number of shards.
     #[error("{0}")]
     Memory(String),
-    /// The data folder has no usable name.
+    /// The data directory has no usable name.
     #[error("data folder: {0}")]
     DataFolder(String),
     /// `--wait` is none of the three policies.
@@ -39,7 +39,7 @@ pub enum ConfigError {
     /// The settings of a cluster do not fit together.
     #[error("{0}")]
     Cluster(String),
-    /// The settings for TLS and logins do not fit together, or one of their files cannot be used.
+    /// The settings for TLS and authentication do not fit together, or one of their files cannot be used.
     #[error("{0}")]
     Security(String),
     /// The settings of a listener do not fit together, or to those of another one.
@@ -69,7 +69,7 @@ pub enum ConfigError {
     /// An environment variable has an invalid name or value.
     #[error("variable {name}: {message}")]
     Variable {
-        /// Its name.
+        /// The variable's name.
         name: String,
         /// The problem.
         message: String,

@@ -41,7 +41,7 @@ pub struct FileConfig {
     pub advertise: Option<String>,
     /// `kafka-listen = "0.0.0.0:9092"`, or `"none"`
     pub kafka_listen: Option<OptionalListen>,
-    /// That, and the same key of each further protocol
+    /// `kafka-listen`, and the same key of each further protocol
     pub ports: NamedPorts,
     /// `kafka-advertise = "a.example.com:9092"`
     pub kafka_advertise: Option<String>,

@@ -21,7 +21,7 @@ pub type CertificateFiles = (PathBuf, PathBuf);
 /// One listener with all its settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerConfig {
-    /// The name of its protocol in labels.
+    /// The name of the listener's protocol in labels.
     pub protocol: &'static str,
     /// `None` for the first listener of a protocol.
     pub name: Option<String>,
@@ -29,19 +29,19 @@ pub struct ListenerConfig {
     pub listen: SocketAddr,
     /// The address for its clients, if it is not the one to listen on.
     pub advertise: Option<String>,
-    /// Whether its clients use TLS.
+    /// Whether the listener's clients use TLS.
     pub tls: Mode,
-    /// What it shows them.
+    /// The certificate that the listener shows to its clients.
     pub certificate: Option<CertificateFiles>,
-    /// Whether they show a certificate.
+    /// Whether the clients show a certificate.
     pub tls_client_cert: Mode,
-    /// Whether they say who they are. With `Off` it offers no SASL.
+    /// Whether the clients authenticate. With `Off` the listener offers no SASL.
     pub authentication: Mode,
-    /// A certificate does not replace the login (KIP-684).
+    /// A certificate does not replace SASL authentication (KIP-684).
     pub requires_sasl: bool,
-    /// The mechanisms that it has.
+    /// The mechanisms that the listener has.
     pub mechanisms: Vec<Mechanism>,
-    /// Its network is trusted with passwords and tokens.
+    /// The listener's network is trusted with passwords and tokens.
     pub is_insecure: bool,
     /// The proxies, which name their clients.
     pub proxy_from: Vec<Host>,
@@ -93,8 +93,8 @@ impl ListenerConfig {
         }
     }
 
-    /// Its name in the metadata of the cluster. Replies name the addresses that the nodes have under the key
-    /// of the listener that was asked (KIP-103).
+    /// The listener's name in the metadata of the cluster. Replies name the addresses that the nodes have
+    /// under the key of the listener that was asked (KIP-103).
     pub fn key(&self) -> String {
         self.name.as_ref().map_or(self.protocol.to_owned(), |name| format!("{}.{name}", self.protocol))
     }

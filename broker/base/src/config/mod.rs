@@ -34,7 +34,7 @@ pub use self::cluster::{Begin, ClusterConfig};
 pub use self::cores::{Cores, parse_wait};
 pub use self::error::ConfigError;
 pub use self::file::{FileConfig, load_file, load_known_settings};
-// Their names in earlier versions.
+// The names that earlier versions had for these items.
 pub use self::addresses::{OptionalListen as KafkaListen, parse_optional_listen as parse_kafka_listen};
 pub use self::gateways::GatewayConfig;
 pub use self::named_listener::NamedListener;
@@ -59,7 +59,7 @@ pub use self::{
     sources::Unknown,
 };
 
-/// The default data folder.
+/// The default data directory.
 pub const DEFAULT_DATA_DIR: &str = "ringlog-data";
 /// The default address.
 pub const DEFAULT_LISTEN: &str = "127.0.0.1:7171";
@@ -98,7 +98,7 @@ pub struct BrokerConfig {
     pub further_ports: Vec<Port>,
     /// The port for health checks and metrics. `None`: there is none.
     pub admin: Option<AdminConfig>,
-    /// TLS, logins and access rules.
+    /// TLS, authentication and ACLs.
     pub security: SecurityConfig,
 }
 

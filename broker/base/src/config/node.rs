@@ -50,7 +50,7 @@ pub struct NodeConfig {
     pub replica_stall: Option<Duration>,
     /// Nodes in one rack, zone or site can fail together. Empty: unknown.
     pub rack: String,
-    /// The same for nodes on one machine.
+    /// Nodes on one machine can fail together too.
     pub machine: String,
     /// The directory with the files of properties for mirrors. `None`: `/etc/ringlog/mirrors`.
     pub mirror_dir: Option<PathBuf>,
@@ -160,13 +160,13 @@ impl NodeConfig {
         listener
     }
 
-    /// Whether it has a listener for a protocol.
+    /// Whether the node has a listener for a protocol.
     pub fn listens_for(&self, protocol: &Protocol) -> bool {
         let named = self.listeners.iter().filter_map(|named| named.protocol);
         self.broker.ports().map(|port| port.protocol).chain(named).any(|one| one.name == protocol.name)
     }
 
-    /// Whether it listens for AMQP, MQTT or STOMP.
+    /// Whether the node listens for AMQP, MQTT or STOMP.
     pub fn has_gateways(&self) -> bool {
         [AMQP, MQTT, STOMP].iter().any(|protocol| self.listens_for(protocol))
     }

@@ -49,7 +49,8 @@ impl NodeAddress {
     /// The present address of the host. If it has several, an IPv4 address is preferred: a host's name often
     /// has an IPv6 address that nothing listens on.
     ///
-    /// # Errors Those of [`look_up`].
+    /// # Errors
+    /// The errors of [`look_up`].
     #[boxed]
     pub async fn find(&self) -> io::Result<SocketAddr> {
         let found = look_up(&self.host).await?;

@@ -15,18 +15,18 @@ pub const DEFAULT_KAFKA_LISTEN: &str = "127.0.0.1:9092";
 /// A protocol, with its flags and its default address.
 #[derive(Debug)]
 pub struct Protocol {
-    /// Its name in labels.
+    /// The protocol's name in labels.
     pub name: &'static str,
-    /// Its name for people.
+    /// The protocol's name for people.
     pub title: &'static str,
     /// The flag with its address, which is also the key in the file.
     pub flag: &'static str,
     variable: &'static str,
     /// The address without that flag, or `none`.
     default: &'static str,
-    /// Its flags are under this heading in the help.
+    /// The protocol's flags are under this heading in the help.
     pub(super) heading: &'static str,
-    /// Whether its clients use TLS.
+    /// Whether the protocol's clients use TLS.
     pub tls: fn(&SecurityConfig) -> Mode,
 }
 
@@ -77,7 +77,7 @@ pub const STOMP: Protocol = Protocol {
     tls: SecurityConfig::tls,
 };
 
-/// All of them.
+/// All protocols besides Ringlog's own.
 pub const PROTOCOLS: &[Protocol] = &[KAFKA, AMQP, MQTT, STOMP];
 
 /// Where a node listens for the clients of a protocol.

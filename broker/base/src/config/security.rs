@@ -1,4 +1,4 @@
-//! The settings for TLS, logins and access rules. Flags and the configuration file have the same parser.
+//! The settings for TLS, authentication and ACLs. Flags and the configuration file have the same parser.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -125,7 +125,7 @@ pub struct SecurityConfig {
 }
 
 impl SecurityConfig {
-    /// These settings, and those of `other` where these have none.
+    /// Merges two sets of settings. `other` fills in what `self` lacks.
     pub fn or(self, other: SecurityConfig) -> SecurityConfig {
         macro_rules! merged {
             ($($field:ident)*) => { SecurityConfig { $($field: self.$field.or(other.$field),)* } };
@@ -158,7 +158,7 @@ impl SecurityConfig {
         self.peer_tls.unwrap_or(if self.peer_cert.is_some() { PeerTls::Require } else { PeerTls::Off })
     }
 
-    /// Logins and access rules.
+    /// Whether clients must authenticate. ACLs apply only with authentication.
     pub fn authentication(&self) -> Mode {
         self.authentication.unwrap_or(if self.has_first_user() { Mode::Required } else { Mode::Off })
     }

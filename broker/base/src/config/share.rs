@@ -23,18 +23,18 @@ impl Default for Share {
 }
 
 impl Share {
-    /// Its CPUs. `None`: there are fewer CPUs than brokers, so no shard is pinned.
+    /// This share's CPUs. `None`: there are fewer CPUs than brokers, so no shard is pinned.
     pub(super) fn cpus(self, allowed: &[usize]) -> Option<&[usize]> {
         let bound = |number: u16| allowed.len() * usize::from(number) / usize::from(self.parts);
         (allowed.len() >= self.parts.into()).then(|| &allowed[bound(self.number - 1)..bound(self.number)])
     }
 
-    /// Its part of an amount.
+    /// This share's part of an amount.
     pub(super) fn of(self, amount: u64) -> u64 {
         amount / u64::from(self.parts)
     }
 
-    /// Its address in place of a default one.
+    /// This share's address in place of a default one.
     pub(super) fn address(self, default: SocketAddr) -> SocketAddr {
         SocketAddr::new(default.ip(), default.port() + PORT_STEP * (self.number - 1))
     }

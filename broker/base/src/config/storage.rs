@@ -1,4 +1,4 @@
-//! The data folder, and the sizes of journals and log memory.
+//! The data directory, and the sizes of journals and log memory.
 
 use std::path::{Path, PathBuf};
 
@@ -86,7 +86,8 @@ impl Default for StorageSizes {
     }
 }
 
-/// The data folder that a setting names. Shells replace `~/` only at the start of a word, and not in a file.
+/// The data directory that a setting names. Shells replace `~/` only at the start of a word, and not in a
+/// file.
 ///
 /// # Errors
 /// [`ConfigError::DataFolder`] if the name is empty, or the home folder is not known.

@@ -5,7 +5,7 @@
 pub struct ConnectionId {
     /// The shard that has the socket.
     pub home: u32,
-    /// Its number on that shard, which is never used again.
+    /// The connection's number on that shard, which is never used again.
     pub number: u64,
     /// The version of the native protocol that the client speaks; 0 if it speaks another protocol.
     pub version: u16,

@@ -27,18 +27,18 @@ impl Connections {
         self.most.load(Relaxed)
     }
 
-    /// How many more there may be.
+    /// How many more connections there may be.
     pub fn unused(&self) -> usize {
         self.most().saturating_sub(self.count.load(Relaxed))
     }
 
-    /// Counts one more, unless the limit is reached.
+    /// Counts one more connection, unless the limit is reached.
     #[must_use]
     pub fn add(&self) -> bool {
         self.count.try_update(Relaxed, Relaxed, |count| (count < self.most()).then_some(count + 1)).is_ok()
     }
 
-    /// One that [`Connections::add`] has counted is closed.
+    /// A connection that [`Connections::add`] has counted is closed.
     pub fn remove(&self) {
         assert!(self.count.fetch_sub(1, Relaxed) > 0, "only a counted connection is removed");
     }

@@ -14,7 +14,7 @@ pub enum Message {
     /// A request from a client whose socket is on another core.
     Forward {
         from: ConnectionId,
-        /// Who it is.
+        /// Who the client is.
         caller: Arc<Caller>,
         /// The number that the client's core gave the request.
         number: u64,
@@ -43,5 +43,5 @@ pub enum Message {
     SessionBroken(ConnectionId),
 }
 
-/// What a core does with these messages. The crate of Ringlog's own protocol adds it to the offers.
+/// What a core does with these messages. The crate of Ringlog's own protocol adds it to the core's services.
 pub struct Inbox(pub Box<dyn Fn(Message)>);

@@ -1,4 +1,4 @@
-//! What the gateways of a core show in the console. That knows neither them nor their formats.
+//! What the gateways of a core show in the console. The console knows neither the gateways nor their formats.
 
 use std::cell::RefCell;
 
@@ -9,7 +9,7 @@ pub struct Declared {
     pub name: String,
     /// The type of an exchange, or the topic of a queue.
     pub kind: String,
-    /// Those that are not as by default, for people.
+    /// The options that differ from the defaults, as text for people.
     pub options: String,
 }
 
@@ -19,7 +19,7 @@ pub struct Bound {
     /// For people.
     pub arguments: String,
     pub destination: String,
-    /// That of the destination, if it is a queue.
+    /// The topic of the destination, if that is a queue.
     pub topic: Option<String>,
 }
 
@@ -27,9 +27,9 @@ pub struct Bound {
 pub struct SessionLine {
     pub client: String,
     pub user: String,
-    /// That of its connection, if it has one.
+    /// The node that has the session's connection, if there is one.
     pub node: Option<u32>,
-    /// For how many more seconds it stays without a connection.
+    /// For how many more seconds the session stays without a connection.
     pub expiry_seconds: u64,
     pub filters: Vec<String>,
     pub has_will: bool,

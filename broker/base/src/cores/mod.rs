@@ -182,7 +182,7 @@ pub struct JoinCluster {
     pub starts: StartsFile,
     /// How this node registers.
     pub info: NodeInfo,
-    /// The replicas in which recovery found damage.
+    /// The replicas in which recovery found corruption.
     pub damaged: BTreeSet<PartitionId>,
 }
 
@@ -197,7 +197,7 @@ pub struct Membership {
     pub members: Vec<NodeAddress>,
     /// What this node says about itself to the others.
     pub introduction: Introduction,
-    /// Its certificates.
+    /// The node's certificates.
     pub security: Arc<NodeSecurity>,
 }
 
@@ -222,7 +222,7 @@ pub struct RecoveryPlan {
     pub groups: Groups,
     /// The settings of a node that is alone.
     pub settings: Arc<Settings>,
-    /// The users, rules and quotas of a node that is alone.
+    /// The users, ACLs and quotas of a node that is alone.
     pub access: Option<Arc<Access>>,
     /// The number of open files that each shard's storage may have.
     pub open_files: usize,
@@ -239,8 +239,7 @@ pub enum TopicChange {
     Publish(Arc<Topic>),
     /// Use the changed settings of the topic.
     Configure(Arc<HostedTopic>),
-    /// It is known only after the next start whether the topic is deleted. Refuse appends, and keep the
-    /// files.
+    /// Only the next start shows whether the topic is deleted. Refuse appends, and keep the files.
     Freeze(Arc<HostedTopic>),
     /// The topic is deleted, or could not be created: hide it from clients, and remove its partitions.
     Withdraw(Arc<HostedTopic>),

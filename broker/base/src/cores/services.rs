@@ -13,7 +13,7 @@ pub type Work = Box<dyn FnOnce(&Services) + Send>;
 pub struct Services(Vec<Rc<dyn Any>>);
 
 impl Services {
-    /// These values, each of another type.
+    /// Creates the services from values that all have different types.
     pub fn new(all: impl Into<Vec<Rc<dyn Any>>>) -> Services {
         Services(all.into())
     }

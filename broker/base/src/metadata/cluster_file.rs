@@ -1,7 +1,8 @@
 //! The topics of the cluster.
 //!
 //! Invariant: a topic id is used only once. Each cluster begins at a different id. So a client that was
-//! disconnected while the data folder was replaced does not take a topic of the new folder for the old one.
+//! disconnected while the data directory was replaced does not take a topic of the new directory for the old
+//! one.
 //!
 //! Tested by `the_id_of_a_topic_that_could_not_be_made_is_used_up`,
 //! `the_id_of_a_topic_that_was_deleted_before_is_not_used_again` and
@@ -24,9 +25,9 @@ use crate::metadata::topic::Topic;
 
 /// `cluster` and its copy.
 pub const CLUSTER_FILE: CopiedFile = CopiedFile { names: ["cluster", "cluster.copy"], format: 4 };
-/// The format of a file without users, rules and quotas. Earlier versions can read it.
+/// The format of a file without users, ACLs and quotas. Earlier versions can read it.
 const WITHOUT_ACCESS: u32 = 1;
-/// The format of a file with them, and without groups.
+/// The format of a file with users, ACLs and quotas, and without groups.
 const WITHOUT_GROUPS: u32 = 2;
 /// The format of a file with groups, and without mirrors.
 const WITHOUT_SETTINGS: u32 = 3;
@@ -47,7 +48,7 @@ pub struct ClusterFile {
     pub next_topic_id: u64,
     /// All topics.
     pub topics: Vec<Topic>,
-    /// The users, rules and quotas of a node that is alone. A cluster has them in its metadata log.
+    /// The users, ACLs and quotas of a node that is alone. A cluster has them in its metadata log.
     #[serde(default, skip_serializing_if = "Entries::is_empty")]
     pub access: Entries,
     /// The settings and queues of groups, by name, on a node that is alone.

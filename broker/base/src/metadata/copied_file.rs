@@ -31,7 +31,7 @@ use crate::metadata::error::MetadataError;
 /// One kind of these files.
 #[derive(Debug)]
 pub struct CopiedFile {
-    /// The names of the two copies in the data folder. The first one is written first.
+    /// The names of the two copies in the data directory. The first one is written first.
     pub names: [&'static str; 2],
     /// The format that is written, and the newest one that can be read.
     pub format: u32,
@@ -49,9 +49,9 @@ pub enum Space {
 /// The result of reading both copies.
 #[derive(Debug)]
 pub struct ReadCopies<T> {
-    /// The contents of the newer undamaged copy.
+    /// The contents of the newer intact copy.
     pub newest: T,
-    /// A damaged copy, and what is wrong with it.
+    /// A corrupt copy, and what is wrong with it.
     pub damaged: Option<(PathBuf, String)>,
 }
 
@@ -106,7 +106,7 @@ impl CopiedFile {
         serde_json::from_slice(self.open(file)?.1).map_err(|error| self.damaged(error))
     }
 
-    /// An error about damage to this file.
+    /// An error about corruption of this file.
     pub fn damaged(&self, why: impl ToString) -> MetadataError {
         MetadataError::Damaged { file: self.name(), why: why.to_string() }
     }
@@ -149,7 +149,7 @@ impl CopiedFile {
                     continue;
                 }
                 Ok(Err(MetadataError::Damaged { why, .. })) => why,
-                // A newer format is an error of its own, not damage.
+                // A newer format is an error of its own, not corruption.
                 Ok(Err(error)) => return Err(error),
                 Err(error) => StoreError::unreadable("reading", &path, error)
                     .unwrap_or_else(|error| unread.insert(error).to_string()),

@@ -28,7 +28,7 @@ pub enum MetadataError {
         /// The newest level that this version knows.
         known: Level,
     },
-    /// Both copies are damaged.
+    /// Both copies are corrupt.
     #[error(
         "`{file}` and its copy are damaged ({why}); nothing was changed: restore one of them, or keep the folder and ask for help"
     )]

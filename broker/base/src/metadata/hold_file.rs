@@ -21,7 +21,7 @@ struct Contents {
     is_on: bool,
 }
 
-/// Reads the decision. Without one, and if the file is damaged, the level may rise.
+/// Reads the decision. Without one, and if the file is corrupt, the level may rise.
 ///
 /// # Errors
 /// If the file cannot be read now, or has a newer format.
@@ -41,7 +41,7 @@ pub async fn load(data_dir: &Path) -> Result<Hold, MetadataError> {
 /// Writes the decision durably.
 ///
 /// # Errors
-/// If it cannot be written.
+/// If the file cannot be written.
 #[boxed]
 pub async fn store(hold: Hold, data_dir: &Path) -> Result<(), MetadataError> {
     HOLD_FILE.store(data_dir, &Contents { number: hold.number, is_on: hold.is_on }).await

@@ -24,13 +24,13 @@ const SCHEDULE_SEGMENT_BYTES: u64 = 16 << 20;
 pub struct HostedTopic {
     /// The topic's id.
     pub id: u64,
-    /// Its name, which is also a part of the folder's name.
+    /// The topic's name, which is also a part of the folder's name.
     pub name: String,
     /// The partitions, as ranges of first number and count. The ranges are sorted and do not touch.
     pub partitions: Vec<(u32, u32)>,
-    /// Its settings, by Kafka's names.
+    /// The topic's settings, by Kafka's names.
     pub config: BTreeMap<String, String>,
-    /// It belongs to a cluster, which decides who leads its partitions.
+    /// The topic belongs to a cluster, which decides who leads its partitions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_replicated: bool,
     /// Each partition has a second log, with the state of its queues.
@@ -120,7 +120,7 @@ impl HostedTopic {
             .flat_map(|id| id.logs(self.logs().count()))
     }
 
-    /// The numbers of its partitions.
+    /// The numbers of the topic's partitions.
     pub fn numbers(&self) -> BTreeSet<u32> {
         self.partitions.iter().flat_map(|(first, count)| *first..first + count).collect()
     }

@@ -10,7 +10,7 @@ use ringlog_replication::quorum::voter::Voter;
 pub struct Identity {
     /// The id of the cluster.
     pub cluster: u128,
-    /// The node and its data folder.
+    /// The node and its data directory.
     pub me: Voter,
     /// The number of this start.
     pub generation: Generation,
@@ -28,13 +28,13 @@ impl Identity {
 /// Another node that is connected to this one.
 #[derive(Clone, Debug)]
 pub struct OtherNode {
-    /// The node and its data folder.
+    /// The node and its data directory.
     pub voter: Voter,
-    /// Its starts.
+    /// The node's starts.
     pub history: History,
-    /// The newest level that its software knows.
+    /// The newest level that the node's software knows.
     pub newest: Level,
-    /// Where it can be reached. `None`: it has not said that, because it is of the first release with
+    /// Where the node can be reached. `None`: it has not said that, because it is of the first release with
     /// clusters.
     pub address: Option<String>,
 }

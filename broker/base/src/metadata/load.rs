@@ -46,22 +46,23 @@ pub struct Metadata {
 /// The result of reading the files.
 #[derive(Debug)]
 pub struct ReadMetadata {
-    /// Their contents.
+    /// The contents of the files.
     pub metadata: Metadata,
-    /// Damaged copies, and what is wrong with them.
+    /// Corrupt copies, and what is wrong with them.
     pub damaged: Vec<(PathBuf, String)>,
     /// There is no `cluster` file. It must be written before `metadata`.
     pub lacks_cluster_file: bool,
 }
 
 impl Metadata {
-    /// The metadata of a new data folder.
+    /// The metadata of a new data directory.
     fn of_new_folder() -> Metadata {
         let cluster = ClusterFile::new(RandomId::draw());
         Metadata { node: NodeFile::new(cluster.cluster), cluster }
     }
 
-    /// Reads the files of a data folder. A folder without them, and without other files of Ringlog, is new.
+    /// Reads the files of a data directory. A directory without them, and without other files of Ringlog, is
+    /// new.
     ///
     /// # Errors If a file cannot be read, or the two files do not belong together.
     #[boxed]

@@ -51,9 +51,9 @@ const FIRST_NODE: u32 = 1;
 pub struct NodeFile {
     /// Grows with every write, and shows which of the two copies is newer.
     pub revision: u64,
-    /// The id of its cluster.
+    /// The id of the node's cluster.
     pub cluster: RandomId,
-    /// Its number in the cluster.
+    /// The node's number in the cluster.
     pub node: u32,
     /// A random id that is created with the folder. With a new disk the node is another voter, even if its
     /// number is the same.
@@ -103,7 +103,7 @@ fn is_first_level(level: &Level) -> bool {
 }
 
 impl NodeFile {
-    /// The file of a new data folder.
+    /// The file of a new data directory.
     pub fn new(cluster: RandomId) -> NodeFile {
         NodeFile {
             revision: 0,

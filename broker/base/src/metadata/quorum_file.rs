@@ -2,8 +2,8 @@
 //! have it.
 //!
 //! Invariants:
-//! - It is written before the node's file has the metadata log. So a folder belongs to a cluster before it
-//!   has any data of it.
+//! - The file is written before the node's file has the metadata log. So a folder belongs to a cluster before
+//!   it has any data of it.
 //! - A vote is on stable storage before it is sent.
 //!
 //! Tested by `what_a_voter_stores_it_reads` and `voters_agree_during_faults_and_elect_a_leader_after_them`.
@@ -26,7 +26,7 @@ use crate::metadata::random_id::RandomId;
 /// Earlier versions would ignore that, so they must not start. All others are written in format 1.
 pub const QUORUM_FILE: CopiedFile = CopiedFile { names: ["quorum", "quorum.copy"], format: 2 };
 
-/// A voter: its number, and the id of its data folder.
+/// A voter: its number, and the id of its data directory.
 type StoredVoter = (u32, RandomId);
 
 /// What a node must remember as a voter of the metadata quorum: the file `quorum`.
@@ -37,7 +37,7 @@ pub struct QuorumFile {
     pub revision: u64,
     /// The number of this node.
     pub node: u32,
-    /// The id of this data folder.
+    /// The id of this data directory.
     pub data_id: RandomId,
     /// The id of the cluster, and its first voters. `None` until the first nodes have found each other.
     pub founding: Option<(RandomId, Vec<StoredVoter>)>,
@@ -45,13 +45,13 @@ pub struct QuorumFile {
     pub first_nodes: Vec<SocketAddr>,
     /// The latest epoch that the node knows.
     pub epoch: i32,
-    /// Its vote in that epoch.
+    /// The node's vote in that epoch.
     pub voted_for: Option<StoredVoter>,
     /// The offset of the entry with the newest committed voters; -1 for the first voters.
     pub voters_offset: i64,
-    /// Those voters.
+    /// The newest committed voters.
     pub voters: Vec<StoredVoter>,
-    /// The metadata log was damaged, and this node does not vote until it has it again: see
+    /// The metadata log was corrupt, and this node does not vote until it has it again: see
     /// [`Ballot::lacks_log`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_log: bool,
@@ -142,7 +142,7 @@ impl QuorumFile {
     /// The state that `cluster recover` has saved, if any.
     ///
     /// # Errors
-    /// If it cannot be read.
+    /// If the state cannot be read.
     pub fn recovered(&self) -> Result<Option<Cluster>, DecodeError> {
         let Some(digits) = &self.recovered else { return Ok(None) };
         let byte = |at| digits.get(at..at + 2).and_then(|digits| u8::from_str_radix(digits, 16).ok());

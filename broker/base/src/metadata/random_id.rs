@@ -21,12 +21,12 @@ impl RandomId {
         RandomId(bits)
     }
 
-    /// Its bits.
+    /// The bits of the id.
     pub fn bits(self) -> u128 {
         self.0
     }
 
-    /// A part of it that is short, and still unlikely to be another's.
+    /// A part of the id that is short, and still unlikely to be another's.
     pub fn first_32_bits(self) -> u32 {
         (self.0 >> 96) as u32
     }

@@ -22,7 +22,7 @@ pub const RESTORED_FROM: &str = "remote.restored.from";
 /// between them. Dead letters name their topic by its id. Only the broker sets it.
 pub const EARLIER_IDS: &str = "remote.earlier.ids";
 
-/// With Kafka's defaults. Earlier versions have kept them as they were given.
+/// The settings for the store, with Kafka's defaults. Earlier versions have kept them as they were given.
 pub(super) const KEPT: [(&str, &str); 5] = [
     (LOCAL_BYTES, "-2"),
     (LOCAL_MS, "-2"),

@@ -1,5 +1,5 @@
-//! The starts of this data folder that its cluster may have accepted: the file `starts`. By this list, other
-//! nodes recognise an old copy of the folder ([`History`]). Only nodes of a cluster have the file.
+//! The starts of this data directory that its cluster may have accepted: the file `starts`. By this list,
+//! other nodes recognise an old copy of the directory ([`History`]). Only nodes of a cluster have the file.
 //!
 //! Invariants:
 //! - A start is in the file before it asks the cluster to accept it.
@@ -22,7 +22,7 @@ use crate::metadata::error::MetadataError;
 /// `starts` and its copy.
 pub const STARTS_FILE: CopiedFile = CopiedFile { names: ["starts", "starts.copy"], format: 1 };
 
-/// The starts of this data folder that its cluster may have accepted: the file `starts`.
+/// The starts of this data directory that its cluster may have accepted: the file `starts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StartsFile {
@@ -37,10 +37,10 @@ pub struct StartsFile {
 }
 
 impl StartsFile {
-    /// Reads the file. If it is damaged, the folder is like one that never had it.
+    /// Reads the file. If it is corrupt, the folder is like one that never had it.
     ///
     /// # Errors
-    /// If it cannot be read now, or has a newer format.
+    /// If the file cannot be read now, or has a newer format.
     #[boxed]
     pub async fn load(data_dir: &Path) -> Result<StartsFile, MetadataError> {
         match STARTS_FILE.load_optional(data_dir, |file: &StartsFile| file.revision).await {
@@ -141,7 +141,7 @@ mod tests {
             assert_eq!((was_accepted, starts), (false, vec![1]));
             file.ask(folder, start(1)).await.unwrap();
             file.decided(folder, start(1), true).await.unwrap();
-            // This one ends before it has an answer.
+            // This start ends before it has an answer.
             let (mut file, was_accepted, starts) = begin(1).await;
             assert_eq!((was_accepted, starts), (true, vec![1, 2]));
             file.ask(folder, start(2)).await.unwrap();

@@ -1,4 +1,4 @@
-//! Damaged and random bytes in both files.
+//! Corrupt and random bytes in both files.
 
 use ringlog_reactor::sim::Simulation;
 

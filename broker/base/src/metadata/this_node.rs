@@ -9,13 +9,13 @@ use crate::metadata::random_id::RandomId;
 /// The number and the addresses of the running node, for its clients.
 #[derive(Clone, Debug)]
 pub struct ThisNode {
-    /// Its number in the cluster.
+    /// The node's number in the cluster.
     pub number: u32,
     /// The number of this start.
     pub start: u64,
-    /// The id of its cluster.
+    /// The id of the node's cluster.
     pub cluster: String,
-    /// Its addresses.
+    /// The node's addresses.
     pub addresses: Addresses,
 }
 

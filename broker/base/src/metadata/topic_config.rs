@@ -55,7 +55,7 @@ pub struct ReplicaSettings {
 }
 
 impl ReplicaSettings {
-    /// Reads them from settings that [`partition_config`] has checked.
+    /// Reads the replica settings from settings that [`partition_config`] has checked.
     pub fn of(settings: &BTreeMap<String, String>) -> ReplicaSettings {
         let count = |key: &str| settings.get(key).and_then(|value| replica_count(value));
         ReplicaSettings { replicas: count(REPLICAS), min_in_sync: count(MIN_IN_SYNC) }
@@ -208,7 +208,7 @@ pub const FOLLOWED: [&str; 12] = [
     SEGMENT_MS,
 ];
 
-/// Whether it is one of [`FOLLOWED`].
+/// Whether the key is one of [`FOLLOWED`].
 pub fn is_followed(key: &str) -> bool {
     FOLLOWED.contains(&key)
 }
@@ -325,7 +325,7 @@ const COMPRESSION_TYPES: [&str; 6] = ["producer", "uncompressed", "gzip", "snapp
 
 /// A setting of a topic, as Kafka's clients see it.
 pub struct Described {
-    /// Its key.
+    /// The setting's key.
     pub key: &'static str,
     /// The value that holds.
     pub value: String,
@@ -427,7 +427,7 @@ const SETTINGS: [Setting; 25] = [
         key: MIN_IN_SYNC,
         help: "a record is acknowledged only when so many replicas have it, 1 to 5 (default: more than half)",
         apply: |value, _| replica_count(value).is_some(),
-        // A topic of a cluster always has it.
+        // A topic of a cluster always has this setting.
         show: |_| "1".to_owned(),
     },
     Setting {
@@ -455,7 +455,7 @@ const SETTINGS: [Setting; 25] = [
         key: REPLICAS,
         help: "on how many nodes each partition is, 1 to 5 (default: 3, or all nodes if there are fewer)",
         apply: |value, _| replica_count(value).is_some(),
-        // A topic of a cluster always has it.
+        // A topic of a cluster always has this setting.
         show: |_| "1".to_owned(),
     },
     Setting {

@@ -11,17 +11,18 @@ use crate::security::caller::Caller;
 
 /// A client whose socket is on this core.
 pub trait Client: Any {
-    /// Where it has connected.
+    /// Where the client has connected.
     fn listener(&self) -> Listener;
-    /// Who it is.
+    /// Who the client is.
     fn caller(&self) -> Arc<Caller>;
-    /// Its connection.
+    /// The client's connection.
     fn stream(&self) -> &Stream;
-    /// The queue of its replies.
+    /// The queue of the client's replies.
     fn outbox(&self) -> &Rc<Outbox>;
     /// Shuts its socket down. The task that serves it then ends.
     fn close(&self);
-    /// Asks it to end its connection in good order, if that needs the running node. Returns whether it does.
+    /// Asks the client to end its connection in good order, if that needs the running node. Returns whether
+    /// it does.
     fn send_away(&self) -> bool {
         false
     }

@@ -1,5 +1,5 @@
-//! What a port does first with a new connection: it finds out whose it is, whether it has TLS, and whether it
-//! may.
+//! What a port does first with a new connection: it finds out who the client is, whether it uses TLS, and
+//! whether the port allows that.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -22,9 +22,9 @@ use crate::security::unserved::short;
 /// Why a connection is not served. The log has the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotSecured {
-    /// It is plain, and the port requires TLS.
+    /// The connection is plain, and the port requires TLS.
     Plain,
-    /// It has ended, or its handshake has failed.
+    /// The connection has ended, or its handshake has failed.
     Failed,
 }
 

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     const TEXT: &[u8] = b"PROXY TCP6 2001:db8::7 2001:db8::1 5 9092\r\n";
-    /// With a field that AWS adds.
+    /// A binary header, with a field that AWS adds.
     const BINARY: &[u8] =
         b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x11\xc0\0\x02\x07\xc0\0\x02\x01\0\x05\x23\x84\xea\0\x02\x01v";
     const HEALTH_CHECK: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";

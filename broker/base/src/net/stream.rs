@@ -15,12 +15,12 @@ use super::tls::{Computed, Tls};
 use crate::meters::Transferred;
 use crate::security::addresses::Counted;
 
-/// Its methods are those of [`TcpStream`], with the same rules.
+/// A connection with the methods of [`TcpStream`], and the same rules.
 #[derive(Clone)]
 pub struct Stream {
     socket: TcpStream,
     tls: Option<Rc<Tls>>,
-    /// Its part of the connections that its address may have.
+    /// Counts this stream among the connections of its address.
     pub counted: Option<Counted>,
     /// The client that a proxy has named.
     proxied: Option<Arc<SocketAddr>>,

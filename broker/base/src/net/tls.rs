@@ -44,7 +44,7 @@ fn failed(error: TlsError) -> io::Error {
 pub enum Computed<'a> {
     /// On the threads for nodes.
     ForNodes,
-    /// On those for clients, when it is the turn of this address.
+    /// On the threads for clients, when it is the turn of this address.
     InTurn(&'a Turns, IpAddr),
 }
 

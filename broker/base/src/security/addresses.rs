@@ -1,5 +1,5 @@
-//! Counts connections and failed logins by address. Many users may share an address, so failures cause a
-//! pause and never a ban.
+//! Counts connections and failed authentications by address. Many users may share an address, so failures
+//! cause a pause and never a ban.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,12 +16,12 @@ use crate::limits::{
 /// A connection counts for its address until this is dropped.
 pub type Counted = Arc<()>;
 
-/// The connections and failed logins of each address.
+/// The connections and failed authentications of each address.
 #[derive(Debug, Default)]
 pub struct Addresses {
-    /// Also the number of addresses after those without a connection were last removed.
+    /// The connections of each address, and the number of addresses after the unused ones were last removed.
     connections: Mutex<(BTreeMap<IpAddr, Weak<()>>, usize)>,
-    /// Their number, and the time of the last one.
+    /// The number of failed authentications of each address, and the time of the last one.
     failures: Mutex<BTreeMap<IpAddr, (u64, Instant)>>,
 }
 
@@ -39,7 +39,7 @@ impl Addresses {
         (open.strong_count() <= most).then_some(counted)
     }
 
-    /// Counts a failed login, and returns how long its answer waits.
+    /// Counts a failed authentication, and returns how long its answer waits.
     pub fn fail(&self, address: IpAddr) -> Duration {
         let (mut failures, now) = (self.failures.lock().expect("no holder panics"), now());
         failures.retain(|_, (_, last)| now - *last < FAILURES_KEPT_FOR);

@@ -1,7 +1,7 @@
 //! The audit records of a core that wait to be written. `ops/audit.rs` writes them.
 //!
-//! Invariant: no request waits for its record, and the queue is bounded. So a full disk stops no login: the
-//! next record that fits says how many are missing.
+//! Invariant: no request waits for its record, and the queue is bounded. So a full disk stops no
+//! authentication: the next record that fits says how many are missing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ pub struct Record {
     missing: u64,
 }
 
-/// Logins and refusals with a recent record, its time, and how often they were repeated since.
+/// Authentications and refusals with a recent record, its time, and how often they were repeated since.
 type Repeated = RefCell<BTreeMap<Event, (Instant, u64)>>;
 
 /// The audit records of a core that wait to be written.
@@ -52,7 +52,8 @@ pub struct Audit {
     queue: RefCell<Vec<Record>>,
     missing: Cell<u64>,
     of_users: Repeated,
-    /// Those of clients without a login. They have less room, and cannot take that of users.
+    /// The repeated events of unauthenticated clients. They have less room, and cannot take the room of
+    /// users.
     of_strangers: Repeated,
     added: Notify,
 }
@@ -74,7 +75,7 @@ impl Event {
 }
 
 impl Audit {
-    /// If it is not on, it records nothing.
+    /// Creates the queue. Unless `is_on`, it records nothing.
     pub fn new(is_on: bool) -> Audit {
         let (queue, missing, of_users, of_strangers, added) = Default::default();
         Audit { is_on, queue, missing, of_users, of_strangers, added }
@@ -87,7 +88,7 @@ impl Audit {
         }
     }
 
-    /// Records a login, or a refusal with its reason.
+    /// Records an authentication, or a refusal with its reason.
     pub fn tried(
         &self,
         caller: &Caller,

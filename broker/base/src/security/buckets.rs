@@ -34,7 +34,7 @@ impl Bucket {
         let _ = self.paid_until.fetch_update(Relaxed, Relaxed, |until| Some(until.saturating_sub(cost)));
     }
 
-    /// What its clients may use in one [`QUOTA_WINDOW`].
+    /// What the bucket's clients may use in one [`QUOTA_WINDOW`].
     pub fn portion(&self) -> usize {
         (self.per_second * QUOTA_WINDOW.as_secs_f64()).ceil() as usize
     }
@@ -43,7 +43,7 @@ impl Bucket {
         (amount as f64 * 1e9 / self.per_second) as u64
     }
 
-    /// How long its clients must wait.
+    /// How long the bucket's clients must wait.
     pub fn debt(&self) -> Duration {
         Duration::from_nanos(self.paid_until.load(Relaxed))
             .saturating_sub(self.created.elapsed() + QUOTA_WINDOW)

@@ -1,4 +1,5 @@
-//! What strangers have under way, by their machine, so that one machine cannot displace the others.
+//! The pending work of unauthenticated clients, by their machine, so that one machine cannot displace the
+//! others.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -15,23 +15,23 @@ use crate::config::{ListenerConfig, Mode};
 /// A client, as all cores know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// Who it is.
+    /// Who the client is.
     pub principal: Principal,
-    /// How it has shown that.
+    /// How the client has proved who it is.
     pub proof: Proof,
-    /// When it must have logged in again.
+    /// When the client must have authenticated again.
     pub expires: Option<Instant>,
-    /// Whether its connection is encrypted.
+    /// Whether the client's connection is encrypted.
     pub has_tls: bool,
-    /// Its machine.
+    /// The client's machine.
     pub address: IpAddr,
-    /// It is a program of this machine, as far as the listener trusts its address.
+    /// The client is a program of this machine, as far as the listener trusts its address.
     pub is_local: bool,
-    /// That of its verified certificate.
+    /// The thumbprint of the client's verified certificate.
     pub thumbprint: Option<Thumbprint>,
-    /// Where it has connected.
+    /// Where the client has connected.
     pub listener: Arc<ListenerConfig>,
-    /// Its name for itself.
+    /// The client's name for itself.
     pub client: String,
 }
 
@@ -41,10 +41,10 @@ pub enum Proof {
     None,
     Certificate,
     Login(Mechanism),
-    /// It is the schema registry of a node of this cluster. No client can show this.
+    /// The client is the schema registry of a node of this cluster. No client can show this.
     Registry,
-    /// It is the gateway of a node of this cluster, which has checked its own clients. No client can show
-    /// this.
+    /// The client is the gateway of a node of this cluster, which has checked its own clients. No client can
+    /// show this.
     Gateway,
 }
 
@@ -72,7 +72,7 @@ impl Caller {
         Caller::new(Arc::new(ListenerConfig { protocol: NODES, ..ListenerConfig::default() }), address, false)
     }
 
-    /// Whether it must log in before its first request.
+    /// Whether the client must authenticate before its first request.
     pub fn needs_login(&self) -> bool {
         let lacks_proof = match self.proof {
             Proof::Login(_) | Proof::Registry | Proof::Gateway => false,
@@ -82,7 +82,7 @@ impl Caller {
         lacks_proof && self.listener.authentication == Mode::Required && !mutant("served-before-login")
     }
 
-    /// Its address as Kafka writes it: `/127.0.0.1`.
+    /// The client's address as Kafka writes it: `/127.0.0.1`.
     pub fn host(&self) -> String {
         format!("/{}", self.address)
     }

@@ -136,12 +136,12 @@ fn missing_issuer(chain: &[Link], before: &[Link]) -> Option<String> {
     }
 }
 
-/// The words between "the certificate in FILE" and what is wrong with a link of its chain.
+/// The text between "the certificate in FILE" and what is wrong with a link of its chain.
 fn which(at: usize, link: &Link) -> String {
     if at == 0 { String::new() } else { format!("depends on `{}`, which ", link.subject) }
 }
 
-/// The words for a certificate that has expired, or will soon. Tools renew one after two thirds of its
+/// The message for a certificate that has expired, or will soon. Tools renew one after two thirds of its
 /// lifetime, which may be a day.
 fn expiry(link: &Link) -> Option<String> {
     let (start, end) = (*link.validity_ms.start(), *link.validity_ms.end());

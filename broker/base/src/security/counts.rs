@@ -10,7 +10,7 @@ use crate::meters::Listener;
 /// What a core counts for metrics about the clients that it lets in, refuses and slows down.
 #[derive(Clone, Debug, Default)]
 pub struct Counts {
-    /// By listener and mechanism: the logins that have succeeded, and those that have failed.
+    /// By listener and mechanism: the authentications that have succeeded, and those that have failed.
     pub logins: BTreeMap<(&'static str, &'static str), [u64; 2]>,
     /// By listener: connections that were refused because there were too many.
     pub refused: [u64; Listener::COUNT],

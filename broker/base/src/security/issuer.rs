@@ -79,7 +79,7 @@ impl Issuer {
     fn begin(&self) -> Option<Instant> {
         let (mut state, at) = (self.state(), now());
         state.next.is_none_or(|next| next <= at).then(|| {
-            // Its end sets an earlier time.
+            // The end of the fetch sets an earlier time.
             state.next = Some(at + 3 * ISSUER_ANSWERS_WITHIN);
             at
         })

@@ -1,4 +1,4 @@
-//! One login with SASL, for all protocols.
+//! One authentication with SASL, for all protocols.
 //!
 //! Invariant: a client that logs in again on the same connection stays the same user. Only the groups in its
 //! token may change. Tested by `a_renewal_as_another_user_is_found`.
@@ -20,27 +20,28 @@ use super::turns::NO_WORKER;
 use super::unserved::short;
 use crate::config::Mode;
 
-/// All that a client learns of a failed login.
+/// All that a client learns of a failed authentication.
 pub const FAILED: &str = "authentication failed: the user, the password or the token is not valid";
-/// What a client learns of a login that the broker does not decide.
+/// What a client learns of an authentication that the broker does not decide.
 pub const NOT_NOW: &str = "the login cannot be checked now; try it again later";
 const TOO_MANY: SaslError = SaslError("this machine has sent too many wrong passwords for the user");
 const WRONG_PASSWORD: SaslError = SaslError("the user is unknown, or the password is wrong");
 const OTHER_HASH: SaslError = SaslError("the user has a password only for the other mechanism of SCRAM");
 
-/// Why a login has ended. The connection must end too.
+/// Why an authentication has ended. The connection must end too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// It has [`FAILED`].
+    /// The client gets [`FAILED`].
     Failed,
-    /// It may be right: [`NOT_NOW`]. Clients give up after a failure, so this must not look like one.
+    /// The credentials may be right, and the client gets [`NOT_NOW`]. Clients give up after a failure, so
+    /// this must not look like one.
     Undecided,
 }
 
 /// The broker's message. At the end, also who the client is, and for how long its token is valid.
 type Verified = Result<(String, Option<(Principal, Option<Duration>)>), SaslError>;
 
-/// A login that has begun.
+/// An authentication that has begun.
 pub struct Login {
     pub mechanism: Mechanism,
     /// Who the client says it is.
@@ -54,12 +55,12 @@ pub struct Login {
 pub struct Answer {
     /// The broker's message.
     pub token: Vec<u8>,
-    /// The client, if the login is complete.
+    /// The client, if the authentication is complete.
     pub done: Option<Caller>,
 }
 
 impl Answer {
-    /// For how long the login is valid. 0: forever, or it is not complete.
+    /// For how long the authentication is valid. 0: forever, or it is not complete.
     pub fn lifetime_ms(&self) -> u64 {
         let expires = self.done.as_ref().and_then(|caller| caller.expires);
         expires.map_or(0, |at| ((at - now()).as_millis() as u64).max(1))
@@ -81,7 +82,7 @@ pub fn offered(security: &Security, caller: &Caller) -> Vec<Mechanism> {
 }
 
 impl Login {
-    /// Begins a login. The error says which mechanisms there are, and is in the log too.
+    /// Begins an authentication. The error says which mechanisms there are, and is in the log too.
     pub fn begin(security: &Security, caller: &Caller, name: &str) -> Result<Login, String> {
         let offered = offered(security, caller);
         if let Some(&mechanism) = offered.iter().find(|one| one.name() == name) {
@@ -144,7 +145,8 @@ impl Login {
 
     /// How long the answer to a password waits, whether it is right or wrong. `None`: it gets none.
     fn wait_of(&self, security: &Security, caller: &Caller, verified: &Verified) -> Option<Duration> {
-        // A wrong password ends the connection, so a client that renews its login has only one guess.
+        // A wrong password ends the connection, so a client that renews its authentication has only one
+        // guess.
         let is_renewal = matches!(caller.proof, Proof::Login(_));
         if self.user.is_empty() || matches!(verified, Ok((_, None))) || is_renewal {
             return Some(Duration::ZERO);
@@ -190,7 +192,8 @@ impl Login {
                 let (user, password) = read_plain(token)?;
                 user.clone_into(&mut self.user);
                 let (mut known, password) = (security.credentials(user), password.to_vec());
-                // Both for a wrong password, so that the time does not show which ones the user has.
+                // A wrong password is checked with both hashes, so that the time does not show which ones the
+                // user has.
                 let both = Hash::ALL.map(|hash| (hash, known.remove(&hash).unwrap_or(unknown(hash, user))));
                 let check = move || {
                     both.iter().any(|(hash, credential)| credential.has_password(*hash, &password, now_ms))

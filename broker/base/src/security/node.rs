@@ -23,7 +23,7 @@ use crate::limits::{KEYS_FETCHED_EVERY, SECRETS_READ_EVERY};
 #[derive(Debug)]
 pub struct NodeSecurity {
     pub config: NodeConfig,
-    /// Connections and failed logins.
+    /// Connections and failed authentications.
     pub addresses: Addresses,
     /// Wrong passwords.
     pub(super) guesses: Guesses,
@@ -35,12 +35,12 @@ pub struct NodeSecurity {
     pub remote_buckets: Buckets<usize>,
     /// The nodes that call this one, and are refused.
     pub refused_nodes: RefusedNodes,
-    /// From it come the salts of unknown users. It is the same on all nodes and at each start, and clients
-    /// learn it only after their login.
+    /// The salts of unknown users come from this id. The id is the same on all nodes and at each start, and
+    /// clients learn it only after their authentication.
     pub cluster_id: OnceLock<String>,
     /// What tokens must say.
     pub(super) expected: Expected,
-    /// Their issuer, if it has its keys at a URL.
+    /// The issuer of tokens, if it has its keys at a URL.
     pub issuer: Option<Arc<Issuer>>,
     /// The schema registry, if the node has one.
     pub registry: OnceLock<RegistryLink>,

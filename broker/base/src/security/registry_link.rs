@@ -1,4 +1,5 @@
-//! How the cores ask the schema registry of their node which ids a subject has. It has a thread of its own.
+//! How the cores ask the schema registry of their node which ids a subject has. The registry has a thread of
+//! its own.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +9,7 @@ use ringlog_reactor::{boxed, oneshot};
 
 use crate::limits::WAITING_SCHEMA_QUESTIONS;
 
-/// Those of the ids that the subject does not have, or why the registry cannot know that now.
+/// The ids that the subject does not have, or why the registry cannot know that now.
 pub type Answer = Result<Vec<u32>, String>;
 
 /// Asks whether a subject has these ids.
@@ -27,13 +28,13 @@ pub struct RegistryLink {
 }
 
 impl RegistryLink {
-    /// Also returns the questions, which the registry must answer.
+    /// Creates the link. Also returns the requests, which the registry must answer.
     pub fn new() -> (RegistryLink, Receiver<Question>) {
         let (questions, asked) = channel(WAITING_SCHEMA_QUESTIONS);
         (RegistryLink { questions, changes: Arc::default() }, asked)
     }
 
-    /// How often the registry has changed. An answer holds while this is the same as before its question.
+    /// How often the registry has changed. An answer holds while this is the same as before its request.
     pub fn changes(&self) -> u64 {
         self.changes.load(Ordering::Acquire)
     }
@@ -47,7 +48,7 @@ impl RegistryLink {
     #[boxed]
     pub async fn unknown_ids(&self, subject: String, ids: Vec<u32>) -> Answer {
         let (answer, answered) = oneshot::channel();
-        // Without a registry the question is dropped, and so the wait for its answer ends.
+        // Without a registry the request is dropped, and so the wait for its answer ends.
         drop(self.questions.send(Question { subject, ids, answer }).await);
         answered.await.unwrap_or_else(|| Err("the schema registry has failed".to_owned()))
     }

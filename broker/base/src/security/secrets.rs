@@ -16,7 +16,7 @@ use super::certificates::{Certificates, Hosts, Own, Trusted};
 use crate::config::{CertificateFiles, ListenerConfig, Mode, NodeConfig, PeerTls, SecurityConfig};
 use crate::limits::HANDSHAKE_WORKERS;
 
-/// The user whose password is in a file, so that no rule and no lost quorum can lock it out.
+/// The user whose password is in a file, so that no ACL and no lost quorum can lock it out.
 pub const ADMIN: &str = "admin";
 
 /// For the signatures and passwords of clients. Many handshakes must not delay the checks of compressed

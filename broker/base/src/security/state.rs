@@ -26,7 +26,7 @@ pub const NO_LOGIN: &str = "none";
 /// What one core knows for security.
 pub struct Security {
     node: Arc<NodeSecurity>,
-    /// Access rules count.
+    /// Whether ACLs are enforced.
     is_enforced: bool,
     has_quotas: Cell<bool>,
     access: RefCell<Arc<Access>>,
@@ -104,12 +104,12 @@ impl Security {
         }
     }
 
-    /// The users, rules and quotas.
+    /// The users, ACLs and quotas.
     pub fn access(&self) -> Ref<'_, Arc<Access>> {
         self.access.borrow()
     }
 
-    /// Decides by these from now on.
+    /// Uses these users, ACLs and quotas for all later decisions.
     pub fn set_access(&self, access: Arc<Access>) {
         self.has_quotas.set(!access.quotas.0.is_empty());
         self.access.replace(access);
@@ -121,7 +121,7 @@ impl Security {
         self.version.get()
     }
 
-    /// Whether access rules count.
+    /// Whether ACLs are enforced.
     pub fn is_enforced(&self) -> bool {
         self.is_enforced
     }

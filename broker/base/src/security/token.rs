@@ -1,4 +1,4 @@
-//! A login with a token (OAUTHBEARER).
+//! Authentication with a token (OAUTHBEARER).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::state::Security;
 use super::turns::NO_WORKER;
 use crate::limits::KEYS_AWAITED_FOR;
 
-/// The token may be valid.
+/// The error if the issuer's keys are missing. The token may still be valid.
 pub(super) const NO_KEYS: SaslError =
     SaslError("its key is not known, and the keys of the issuer cannot be fetched now");
 

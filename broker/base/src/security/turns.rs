@@ -1,8 +1,8 @@
 //! The turns of a core's clients at the threads that compute signatures and check passwords.
 //!
-//! Machines take turns, so a flood from one of them delays a login of another by one computation. Within a
-//! machine, the oldest and the newest client alternate. In the order of arrival alone, each client of a long
-//! queue would be served just when it has given up.
+//! Machines take turns, so a flood from one of them delays the authentication of another by one computation.
+//! Within a machine, the oldest and the newest client alternate. In the order of arrival alone, each client
+//! of a long queue would be served just when it has given up.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -16,7 +16,7 @@ use super::by_machine::{ByMachine, Ticket};
 use super::secrets::WORKERS;
 use crate::limits::HANDSHAKE_WORKERS;
 
-/// Why a login is not decided if [`Turns::run`] fails.
+/// Why an authentication is not decided if [`Turns::run`] fails.
 pub(super) const NO_WORKER: SaslError = SaslError("the broker could not check it");
 /// A worker finds its next work without waiting for the core.
 const AT_A_TIME: usize = 2 * HANDSHAKE_WORKERS;

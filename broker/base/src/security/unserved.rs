@@ -15,7 +15,7 @@ use ringlog_reactor::{Instant, now};
 const AGAIN_AFTER: Duration = Duration::from_secs(3600);
 /// The most lines of a core in that time.
 const MOST: usize = 100;
-/// The most of them about one address. A client chooses a part of some reasons, so it could use up all.
+/// The most lines about one address. A client chooses a part of some reasons, so it could use up all.
 const MOST_OF_ADDRESS: usize = 25;
 
 /// The limiter of log lines about clients that cannot be served.
