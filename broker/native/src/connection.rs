@@ -129,8 +129,8 @@ impl Connection {
         self.session.outbox().drained().await;
     }
 
-    /// Closes the connection at the end of its login. Subscriptions send no request at which that could be
-    /// noticed.
+    /// Closes the connection when its authentication expires. Subscriptions send no request at which that
+    /// could be noticed.
     async fn expire(self: Rc<Self>) {
         self.session.renewal.set_end(self.session.caller().expires);
         self.session.renewal.ended().await;

@@ -29,9 +29,9 @@ pub struct Introduced {
     pub version: u16,
     /// The shard that gets the connection.
     pub shard: u32,
-    /// It logs in, so shard 0 sends the `Welcome`.
+    /// The client authenticates, so shard 0 sends the `Welcome`.
     pub logs_in: bool,
-    /// Who it is.
+    /// Who the client is.
     pub caller: Arc<Caller>,
 }
 

@@ -1,6 +1,6 @@
-//! Authenticate: the login of a client, and its renewal.
+//! Authenticate: the authentication of a client, and its renewal.
 //!
-//! The first login is a part of the handshake. So a client has no session on any core before it.
+//! The first authentication is a part of the handshake. So a client has no session on any core before it.
 
 use std::sync::Arc;
 
@@ -73,7 +73,7 @@ async fn log_in(
     }
 }
 
-/// The next frame and its number, if it belongs to a login.
+/// The next frame and its number, if it belongs to an authentication.
 async fn receive(stream: &Stream) -> Option<(u32, Authenticate)> {
     let mut bytes = stream.read_exactly(HEADER_BYTES).await.ok()?;
     let header =
@@ -82,7 +82,7 @@ async fn receive(stream: &Stream) -> Option<(u32, Authenticate)> {
     Some((header.request, header.frame(&bytes).message().ok()?))
 }
 
-/// Returns the reply, and the client if its login is complete.
+/// Returns the reply, and the client if its authentication is complete.
 async fn answer(
     security: &Security,
     caller: &Caller,
@@ -107,7 +107,7 @@ async fn answer(
     Ok((reply.freeze(), answer.done))
 }
 
-/// Renews a login. Other requests go on meanwhile.
+/// Renews an authentication. Other requests go on meanwhile.
 pub fn handle(request: Request<'_>) -> Outcome {
     let asked: Authenticate = request.message()?;
     let session = request.session;
@@ -124,7 +124,8 @@ pub fn handle(request: Request<'_>) -> Outcome {
                 renewal.login.set(begun);
                 renewal.is_checked.set(false);
                 if let Some(caller) = done {
-                    // Handles and other cores keep the groups of the first login. The client connects again.
+                    // Handles and other cores keep the groups of the first authentication. The client
+                    // connects again.
                     let is_same = caller.principal == session.caller().principal;
                     renewal.set_end(if is_same { caller.expires } else { Some(now()) });
                 }

@@ -69,7 +69,7 @@ pub struct Parts<'a> {
     pub stream: &'a Stream,
     /// The client's session on this core.
     pub session: &'a Rc<Session>,
-    /// Its requests for other cores.
+    /// The client's requests for other cores.
     pub forwarding: &'a Forwarding,
     /// The owner to disconnect if a large frame arrives too slowly.
     pub holder: Weak<dyn Holder>,

@@ -1,14 +1,14 @@
-//! When the login of a connection ends, and the next one that has begun.
+//! When the authentication of a connection expires, and the renewal that has begun.
 
 use std::cell::Cell;
 
 use ringlog_broker_base::security::login::Login;
 use ringlog_reactor::{Instant, Notify, now, timeout};
 
-/// When the login of a connection ends, and the next one that has begun.
+/// When the authentication of a connection expires, and the renewal that has begun.
 #[derive(Default)]
 pub struct Renewal {
-    /// The login that waits for the client's next message.
+    /// The authentication that waits for the client's next message.
     pub login: Cell<Option<Login>>,
     /// A message is being checked.
     pub is_checked: Cell<bool>,
@@ -17,13 +17,13 @@ pub struct Renewal {
 }
 
 impl Renewal {
-    /// The login is valid until then.
+    /// The authentication is valid until then.
     pub fn set_end(&self, end: Option<Instant>) {
         self.end.set(end);
         self.changed.notify_all();
     }
 
-    /// Waits until the login is not valid any more.
+    /// Waits until the authentication is not valid any more.
     pub async fn ended(&self) {
         loop {
             match self.end.get() {

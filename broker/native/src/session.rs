@@ -52,7 +52,7 @@ pub struct Subscription {
 pub enum Flow {
     /// Bytes that may still be pushed. One push may make the credit negative.
     Bytes(Rc<Credit>),
-    /// It is a worker of a queue, and asks for each push.
+    /// The subscription is a worker of a queue, and asks for each push.
     Jobs(Rc<Working>),
 }
 
@@ -163,7 +163,7 @@ impl Session {
         self.throttle.wait(rate).await;
     }
 
-    /// The queue of its replies.
+    /// The queue of the session's replies.
     pub fn outbox(&self) -> &Rc<Outbox> {
         &self.outbox
     }
@@ -445,7 +445,7 @@ fn slot_of(handle: u32) -> usize {
     (handle & ((1 << SLOT_BITS) - 1)) as usize
 }
 
-/// A ticket is that of [`Timing::ticket`].
+/// The tickets come from [`Timing::ticket`].
 impl AckSink for Session {
     fn ack_due(&self) {
         self.acks_due.set(self.acks_due.get() + 1);

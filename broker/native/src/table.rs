@@ -31,9 +31,9 @@ type Handler = fn(Request<'_>) -> Outcome;
 
 /// One kind of request.
 pub struct Row {
-    /// The core that must handle it.
+    /// The core that must handle the request.
     pub scope: Scope,
-    /// The source file of its handler.
+    /// The source file of the request's handler.
     #[cfg_attr(not(test), expect(dead_code, reason = "the page of the wire names it; a test compares"))]
     pub file: &'static str,
     pub handle: Handler,

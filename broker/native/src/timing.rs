@@ -82,7 +82,7 @@ impl Timing {
     }
 }
 
-/// It wraps after 71 minutes, and no request waits for so long.
+/// The value wraps after 71 minutes, and no request waits for so long.
 fn micros(at: Instant) -> u32 {
     (at.as_nanos() / 1_000) as u32
 }

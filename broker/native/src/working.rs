@@ -9,7 +9,7 @@ use ringlog_reactor::Notify;
 /// A worker, and its request for records.
 #[derive(Default)]
 pub struct Working {
-    /// It is there from the reply to `Work` on.
+    /// The worker, which is set from the reply to `Work` on.
     pub worker: OnceCell<Worker>,
     want: Cell<Option<Want>>,
     wanted: Notify,

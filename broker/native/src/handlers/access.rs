@@ -1,4 +1,4 @@
-//! Access: users, access rules and quotas. It runs on the controller's shard.
+//! Access: users, ACLs and quotas. This handler runs on the controller's shard.
 
 use std::net::Ipv4Addr;
 

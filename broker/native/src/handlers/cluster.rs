@@ -1,4 +1,4 @@
-//! DescribeCluster and ChangeCluster. They run on the controller's shard.
+//! DescribeCluster and ChangeCluster. These handlers run on the controller's shard.
 
 use ringlog_broker_engine::ops::cluster;
 use ringlog_broker_engine::ops::status::status;

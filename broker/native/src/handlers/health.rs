@@ -1,4 +1,4 @@
-//! DescribeHealth: what is wrong with which node. It runs on the controller's shard.
+//! DescribeHealth: what is wrong with which node. This handler runs on the controller's shard.
 
 use ringlog_broker_engine::ops::health;
 use ringlog_protocol::Kind;

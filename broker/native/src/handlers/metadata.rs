@@ -93,7 +93,7 @@ pub fn topic_metadata(shard: &Shard, topic: &Topic) -> TopicMetadata {
     if let Some(layout) = Layout::of(shard)
         && let Some(first) = layout.partition(PartitionId { topic: topic.id, index: 0 })
     {
-        // It may have changed since the topic was created.
+        // The number of replicas may have changed since the topic was created.
         config.insert(REPLICAS.to_owned(), first.target().count().to_string());
     }
     TopicMetadata { name: topic.name.clone(), id: topic.id, partitions, config: config.into_iter().collect() }

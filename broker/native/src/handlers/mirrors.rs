@@ -1,4 +1,4 @@
-//! Mirror: copies of the topics of another cluster. It runs on the controller's shard.
+//! Mirror: copies of the topics of another cluster. This handler runs on the controller's shard.
 
 use ringlog_broker_offsite::mirrors::administration::{change, describe};
 use ringlog_protocol::Kind;

@@ -1,4 +1,5 @@
-//! Operate: the settings of the cluster, its racks and its moves. It runs on the controller's shard.
+//! Operate: the settings of the cluster, its racks and its moves. This handler runs on the controller's
+//! shard.
 
 use ringlog_broker_engine::ops::operation::{cancel_moves, change_settings, describe, plan_balance, replace};
 use ringlog_protocol::Kind;

@@ -1,4 +1,4 @@
-//! Remote: the object store, its restore points, and restores. It runs on the controller's shard.
+//! Remote: the object store, its restore points, and restores. This handler runs on the controller's shard.
 
 use ringlog_broker_offsite::remote::administration::change;
 use ringlog_broker_offsite::remote::status::describe;

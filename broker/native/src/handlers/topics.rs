@@ -1,4 +1,4 @@
-//! CreateTopic, AlterTopic and DeleteTopic. They run on the controller's shard.
+//! CreateTopic, AlterTopic and DeleteTopic. These handlers run on the controller's shard.
 
 use std::rc::Rc;
 

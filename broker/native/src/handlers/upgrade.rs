@@ -1,4 +1,5 @@
-//! Upgrade: the releases of the nodes, and the level of the cluster. It runs on the controller's shard.
+//! Upgrade: the releases of the nodes, and the level of the cluster. This handler runs on the controller's
+//! shard.
 
 use ringlog_broker_engine::ops::cluster::{change_level, releases};
 use ringlog_protocol::Kind;
