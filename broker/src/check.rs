@@ -1,5 +1,5 @@
-//! Offline check of a data folder: the metadata, the names in the folder, and then the storage. It changes
-//! nothing.
+//! Offline check of a data directory: the metadata, the names in the directory, and then the storage. It
+//! changes nothing.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -23,7 +23,7 @@ use ringlog_reactor::cold::ColdCollect;
 
 use crate::node::{LOCK_NAME, find_folders};
 
-/// The files and folders that belong in a data folder.
+/// The files and folders that belong in a data directory.
 const NAMES: [&[&str]; 9] = [
     &[LOCK_NAME],
     &NODE_FILE.names,
@@ -40,7 +40,7 @@ const NAMES: [&[&str]; 9] = [
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckError {
-    /// It cannot be read.
+    /// The directory cannot be read.
     #[error("cannot check the data folder {}: {source}", path.display())]
     Folder {
         /// The folder.
@@ -97,9 +97,10 @@ impl FolderReport {
     }
 }
 
-/// Checks a data folder that no broker uses. Runs on a reactor, also in the simulation.
+/// Checks a data directory that no broker uses. Runs on a reactor, also in the simulation.
 ///
-/// # Errors If the folder cannot be checked. Damage is not an error; it is in the report.
+/// # Errors
+/// If the folder cannot be checked. Corruption is not an error; it is in the report.
 pub async fn check(
     data_dir: &Path,
     progress: &mut dyn FnMut(CheckProgress),

@@ -1,5 +1,5 @@
 //! How subcommands ask the admin port of a broker. They are for the broker's own machine, or a network on
-//! which it needs no login, so this is plain HTTP.
+//! which it needs no authentication, so this is plain HTTP.
 
 use std::env;
 use std::io::{self, Read, Write};

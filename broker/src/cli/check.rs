@@ -1,4 +1,4 @@
-//! `ringlog check`: checks a data folder that no broker uses.
+//! `ringlog check`: checks a data directory that no broker uses.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

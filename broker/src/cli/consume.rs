@@ -335,7 +335,7 @@ struct Ranges {
     out_of_range: Vec<(u32, OffsetInfo)>,
     /// Partitions that end before the start position.
     too_short: usize,
-    /// Damaged partitions, with the end of their readable part.
+    /// Corrupt partitions, with the end of their readable part.
     damaged: Vec<(u32, i64)>,
 }
 
@@ -373,7 +373,7 @@ impl Ranges {
         }
     }
 
-    /// Reports damaged partitions. True if there is one.
+    /// Reports corrupt partitions. True if there is one.
     fn name_damage(&self, args: &ConsumeArgs) -> bool {
         if self.too_short > 0 && self.open.is_empty() {
             say!("ringlog: topic {} has no records from there on", args.topic);

@@ -37,7 +37,7 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     stop.when_output_closes()?;
     let client = args.broker.connect_in(&args.rack, &stop)?;
     let admin = client.admin();
-    // The group would wait for it.
+    // The group would wait for a missing topic, so this checks that the topic exists.
     block_on(admin.topic(&args.topic)).map_err(|error| misspelled::about(&admin, &args.topic, error))?;
     let member = client.consumer_group(group).topics([&args.topic]).from(from).manual_commits();
     let member = if args.committed { member.read_committed() } else { member };

@@ -16,7 +16,7 @@ use super::failure::Failure;
 use super::output::Output;
 
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// While it waits, it says why after this time, and again.
+/// While the command waits, it prints the reason at this interval.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
 /// A name is gone when so many lookups have failed, one after the other.
 const LOOKUPS: u32 = 6;

@@ -15,7 +15,7 @@ const SIMILAR: f64 = 0.7;
 
 /// An error that may say that a topic does not exist.
 pub trait MayLackTopic: fmt::Display {
-    /// Whether it says that.
+    /// Whether the error says that the topic does not exist.
     fn lacks_topic(&self) -> bool;
 }
 

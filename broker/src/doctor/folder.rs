@@ -1,4 +1,4 @@
-//! Checks the data folder: write access, file system, direct I/O and free space.
+//! Checks the data directory: write access, file system, direct I/O and free space.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -44,7 +44,7 @@ fn writable(data_dir: &Path, folder: &Path, written: io::Result<()>) -> Line {
     }
 }
 
-/// The data folder, or its nearest parent if it does not exist.
+/// The data directory, or its nearest parent if it does not exist.
 pub fn nearest(data_dir: &Path) -> PathBuf {
     // The last parent of a relative path is the empty path, which stands for the current folder.
     match data_dir.parent() {

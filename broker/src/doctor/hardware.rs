@@ -51,7 +51,7 @@ impl Sysfs {
             .collect()
     }
 
-    /// The directory of a drive. That of a partition is below it.
+    /// The directory of a drive. The directory of a partition is below it.
     fn drive(&self, (major, minor): (u64, u64)) -> Option<PathBuf> {
         let device = self.0.join(format!("dev/block/{major}:{minor}")).canonicalize().ok()?;
         device.ancestors().take(2).find(|dir| dir.join("queue").is_dir()).map(Path::to_path_buf)

@@ -26,7 +26,7 @@ impl fmt::Display for Status {
 /// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// How serious it is.
+    /// How serious the result is.
     pub status: Status,
     /// The name of the check.
     pub what: &'static str,

@@ -1,4 +1,4 @@
-//! Checks the other brokers of this machine. The kernel lists the locks of their data folders
+//! Checks the other brokers of this machine. The kernel lists the locks of their data directories
 //! (proc_locks(5)).
 
 use std::os::unix::fs::MetadataExt;
@@ -12,7 +12,7 @@ use super::line::Line;
 
 const WHAT: &str = "other brokers";
 
-/// The lock of a data folder.
+/// The lock of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Lock {
     process: u32,

@@ -31,10 +31,10 @@ pub(super) struct Acceptor {
     node: u32,
     /// The cores.
     cores: Cores,
-    /// Those of all ports.
+    /// The handshakes of all ports.
     handshakes: Handshakes,
 
-    /// That of shard 0.
+    /// The security state of shard 0.
     security: Rc<Security>,
     /// Gets the next client whose protocol chooses no core.
     next_core: Cell<u32>,
@@ -114,8 +114,8 @@ impl Acceptor {
         connections_for(limit, self.cores.count() as usize)
     }
 
-    /// Counts a connection for its address from its first moment, so that a login is not needed to reach the
-    /// limit.
+    /// Counts a connection for its address from its first moment, so that unauthenticated connections count
+    /// too.
     fn count_address(&self, caller: &Caller, stream: &mut Stream) -> Result<(), String> {
         let usual = (caller.listener.authentication != Mode::Off)
             .then(|| self.for_all_shards(MAX_CONNECTIONS_PER_ADDRESS));

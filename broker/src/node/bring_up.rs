@@ -1,4 +1,5 @@
-//! One try to recover the data folder: the metadata files, all shards, and the change to the new generation.
+//! One try to recover the data directory: the metadata files, all shards, and the change to the new
+//! generation.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ pub(super) struct NotUp {
 }
 
 /// Reads the metadata files, and writes those that must exist before the start can continue. Also returns the
-/// damaged copies.
+/// corrupt copies.
 async fn load_metadata(
     data_dir: &Path,
     member: Option<&Member>,
@@ -169,8 +170,8 @@ async fn end_recovery(
     for generation in earlier_generations(data_dir, node.generation).await? {
         let is_kept = match previous.is_some_and(|previous| previous.generation == generation) {
             true => must_keep_journals(recovery),
-            // This start has not read it. If it has records that are nowhere else, their partitions are
-            // quarantined.
+            // This start has not read that generation. If the generation has records that are nowhere else,
+            // their partitions are quarantined.
             false => recovery.iter().any(|shard| !shard.quarantined.is_empty()),
         };
         match is_kept {

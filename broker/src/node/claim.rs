@@ -1,4 +1,4 @@
-//! Keeps a second broker out of a data folder that several machines can mount. On NFS with `nolock` or
+//! Keeps a second broker out of a data directory that several machines can mount. On NFS with `nolock` or
 //! `local_lock`, flock(2) excludes only programs on the same machine (nfs(5)).
 //!
 //! The lock file then has two numbers: the id of the last start, and a heartbeat that the running broker
@@ -27,7 +27,7 @@ pub(super) fn is_shared(data_dir: &Path) -> bool {
     matches!(found.as_deref(), Some("nfs" | "fuse"))
 }
 
-/// This start's claim to the data folder.
+/// This start's claim to the data directory.
 pub(super) struct Claim {
     path: PathBuf,
     id: u64,

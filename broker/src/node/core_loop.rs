@@ -84,7 +84,7 @@ impl Core {
     /// Refuses new records, commits and acknowledges the accepted ones, writes a checkpoint, and disconnects
     /// the clients.
     async fn stop(&self) -> Result<(), CoreError> {
-        // It would begin to follow the next leaders of all partitions.
+        // The replication task would begin to follow the next leaders of all partitions.
         drop(self.replicating.take());
         self.shard.begin_to_stop().await;
         let stored = self.shard.store().shutdown().await.map_err(CoreError::from);

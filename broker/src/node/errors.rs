@@ -18,7 +18,7 @@ pub enum StartError {
     /// The limit of open files is too low.
     #[error("{0}")]
     Files(#[from] TooFewFiles),
-    /// The data folder cannot be used.
+    /// The data directory cannot be used.
     #[error("cannot use the data folder {}: {source}; choose a folder that this user may write with --data", path.display())]
     DataDir {
         /// The folder.
@@ -26,7 +26,7 @@ pub enum StartError {
         /// Why.
         source: std::io::Error,
     },
-    /// The disk for a new data folder is missing.
+    /// The disk for a new data directory is missing.
     #[error(
         "the data folder {} is new, and nothing is mounted at {}, which /etc/fstab names: mount that disk, or choose another folder with --data", path.display(), mount_point.display()
     )]
@@ -36,7 +36,7 @@ pub enum StartError {
         /// Where the disk should be mounted.
         mount_point: PathBuf,
     },
-    /// Another broker uses it.
+    /// Another broker uses the data directory.
     #[error("the data folder {} is in use by another broker; stop it, or use another folder with --data", path.display())]
     InUse {
         /// The folder.
@@ -127,7 +127,7 @@ pub enum StopError {
     /// A step of the stop failed. No acknowledged record is lost: the next start recovers them.
     #[error("the broker did not stop cleanly: {0}; the next start recovers all acknowledged records")]
     Failed(String),
-    /// Another broker uses the data folder now.
+    /// Another broker uses the data directory now.
     #[error("another broker has taken over the data folder {}; run only one broker on a folder", .0.display())]
     TakenOver(PathBuf),
     /// The data directory of a node in a cluster was removed or moved away. It is back, or the other nodes
@@ -139,10 +139,10 @@ pub enum StopError {
 /// Why a node failed to start or to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// It did not start.
+    /// The node did not start.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// It did not stop cleanly.
+    /// The node did not stop cleanly.
     #[error(transparent)]
     Stop(StopError),
 }

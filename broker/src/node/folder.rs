@@ -1,4 +1,4 @@
-//! The data folder: creates it durably, locks it, and notices when a part of it is missing.
+//! The data directory: creates it durably, locks it, and notices when a part of it is missing.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -16,7 +16,7 @@ use super::errors::StartError;
 /// The file that the running broker locks.
 pub(crate) const LOCK_NAME: &str = "LOCK";
 
-/// Creates the data folder if it does not exist, and locks it.
+/// Creates the data directory if it does not exist, and locks it.
 pub(super) async fn lock_folder(path: &Path) -> Result<fs::LockedFile, StartError> {
     let unusable = |source| StartError::DataDir { path: path.to_path_buf(), source };
     make_durable_folder(path).await.map_err(unusable)?;
@@ -27,11 +27,11 @@ pub(super) async fn lock_folder(path: &Path) -> Result<fs::LockedFile, StartErro
     lock.ok_or_else(|| StartError::InUse { path: path.to_path_buf() })
 }
 
-/// Creates the data folder and its parents. A new folder is durable only after its parent is synced; before
-/// that, a crash can remove it with all acknowledged records. If such a sync fails, the new folders are
-/// removed again. A folder that existed before is never removed, because an operator may have created it with
-/// an owner and a mode. So one case stays open: a crash between a failed sync and the removal can leave a
-/// folder that is not durable.
+/// Creates the data directory and its parents. A new folder is durable only after its parent is synced;
+/// before that, a crash can remove it with all acknowledged records. If such a sync fails, the new folders
+/// are removed again. A folder that existed before is never removed, because an operator may have created it
+/// with an owner and a mode. So one case stays open: a crash between a failed sync and the removal can leave
+/// a folder that is not durable.
 async fn make_durable_folder(path: &Path) -> std::io::Result<()> {
     if NODE_FILE.exists(path).await? {
         // The node's file exists, and it is written only after all of this.

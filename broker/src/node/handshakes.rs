@@ -33,7 +33,7 @@ impl Handshakes {
     async fn begin(&self, address: IpAddr, handshake: impl Future<Output = ()> + 'static) {
         let is_full = || self.running.borrow().len() >= (self.most)();
         if is_full() {
-            // Those that wait for nothing end in their first turn.
+            // Handshakes that wait for nothing end in their first turn.
             yield_now().await;
         }
         if is_full() {
@@ -80,7 +80,7 @@ impl Handshakes {
 }
 
 impl Drop for Handshakes {
-    /// Those that have begun still get their answer.
+    /// Handshakes that have begun still get their answer.
     fn drop(&mut self) {
         self.running.take().into_values().flatten().for_each(Task::detach);
     }

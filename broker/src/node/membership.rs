@@ -52,7 +52,7 @@ pub(super) struct Member {
     peer_address: String,
     /// The addresses of some members, if this node was started with `--join`.
     members: Vec<NodeAddress>,
-    /// They call the first node until this one has joined.
+    /// Tasks that call the first node until this one has joined.
     reminders: Vec<Task<()>>,
     /// The addresses for clients.
     addresses: Addresses,
@@ -227,7 +227,7 @@ async fn enter_cluster(
 }
 
 impl Member {
-    /// Begins a start of the data folder, whose last one was `last`. Returns what the shards need to know.
+    /// Begins a start of the data directory, whose last one was `last`. Returns what the shards need to know.
     pub(super) fn begin(&mut self, last: Generation, generation: Generation) -> Membership {
         let (cluster, me) = (self.founding.cluster, self.file.me());
         let identity = Identity { cluster, me, generation, start_id: random_u64() };
@@ -244,11 +244,11 @@ impl Member {
         self.membership.insert(membership).clone()
     }
 
-    /// Writes the start that was [begun](Member::begin) into the data folder. On a full disk, recovery may
+    /// Writes the start that was [begun](Member::begin) into the data directory. On a full disk, recovery may
     /// have to free space for that first.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// If the file cannot be written.
     pub(super) async fn store_start(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         self.starts.store(data_dir).await
     }

@@ -1,4 +1,4 @@
-//! A node: its data folder, its cores, and the order in which they start and stop.
+//! A node: its data directory, its cores, and the order in which they start and stop.
 //!
 //! The start: lock the folder → bind the port → create the folder of the new generation → recover every shard
 //! from the previous generation → make the new generation durable → activate the shards → remove the previous
@@ -51,7 +51,8 @@ use start::core_config;
 /// A running node.
 pub struct Node {
     summary: StartSummary,
-    /// It may end without a signal: it belongs to a cluster, or other machines may have mounted its folder.
+    /// The node may end without a signal: it belongs to a cluster, or other machines may have mounted its
+    /// folder.
     may_end: bool,
     stop: mailbox::Sender<()>,
     thread: JoinHandle<Result<(), NodeError>>,
@@ -60,7 +61,8 @@ pub struct Node {
 impl Node {
     /// Starts a node. Returns when it accepts clients.
     ///
-    /// # Errors If it cannot start. The data folder is then unchanged, or the next start recovers the same
+    /// # Errors
+    /// If the node cannot start. The data directory is then unchanged, or the next start recovers the same
     /// records from it.
     pub fn start(config: BrokerConfig) -> Result<Node, StartError> {
         Node::start_watched(config, Stage::default())
@@ -179,7 +181,8 @@ fn join(thread: JoinHandle<Result<(), NodeError>>) -> Result<(), NodeError> {
 /// Runs a node with this many shards on the current core, until `stop` is ready. For simulated machines;
 /// [`Node`] uses threads of its own. `ready` is called when the node accepts clients.
 ///
-/// # Errors If it cannot start, or does not stop cleanly.
+/// # Errors
+/// If the node cannot start, or does not stop cleanly.
 ///
 /// # Panics If the number of shards is zero or above the maximum.
 pub async fn serve(
@@ -193,7 +196,8 @@ pub async fn serve(
 
 /// Runs a node as [`serve`] does, with settings of later versions.
 ///
-/// # Errors If it cannot start, or does not stop cleanly.
+/// # Errors
+/// If the node cannot start, or does not stop cleanly.
 ///
 /// # Panics If the number of shards is zero or above the maximum.
 pub async fn serve_with(

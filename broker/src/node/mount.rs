@@ -1,4 +1,4 @@
-//! Notices that the disk of a new data folder is not mounted.
+//! Notices that the disk of a new data directory is not mounted.
 //!
 //! After a reboot without that disk, the folder looks new. A broker that began there would have no records,
 //! and its new ones would be hidden when the disk is back. `/etc/fstab` names the disks that belong to the
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use ringlog_broker_base::metadata::node_file::NODE_FILE;
 
-/// The mount point whose disk is missing, if the data folder is new and belongs on that disk.
+/// The mount point whose disk is missing, if the data directory is new and belongs on that disk.
 pub(super) fn missing_mount(data_dir: &Path) -> Option<PathBuf> {
     if NODE_FILE.paths(data_dir).iter().any(|path| path.exists()) {
         return None;

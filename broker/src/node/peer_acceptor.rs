@@ -31,15 +31,15 @@ use super::handshakes::Handshakes;
 pub struct Host {
     /// This node.
     pub identity: Identity,
-    /// Its starts.
+    /// The node's starts.
     pub history: History,
     /// Answers nodes that have no cluster yet.
     pub founder: Rc<Founder>,
     /// The shards.
     pub cores: Cores,
-    /// Its certificates.
+    /// The node's certificates.
     pub security: Rc<Security>,
-    /// Has the figures for the console.
+    /// The stage, which has the figures for the console.
     pub stage: Stage,
 }
 

@@ -17,7 +17,7 @@ use ringlog_broker_kafka as kafka;
 
 /// A protocol.
 pub(super) struct Row {
-    /// Its name in labels.
+    /// The protocol's name in labels.
     pub name: &'static str,
     /// Reads the first packets of a client on shard 0, and authenticates it. Returns `None` if that fails.
     pub accept:
@@ -26,7 +26,7 @@ pub(super) struct Row {
     add_state: fn(&mut Services, &NodeConfig),
     /// Which of so many cores serves all its clients. `None`: the cores take turns.
     pub core: Option<fn(u32) -> u32>,
-    /// Its clients are served through further connections.
+    /// The protocol's clients are served through further connections.
     pub has_inner_client: bool,
 }
 
@@ -55,7 +55,7 @@ const ROWS: &[Row] = &[
     Row { name: STOMP.name, accept: stomp::accept, add_state: |_, _| {}, core: None, has_inner_client: true },
 ];
 
-/// A client of Kafka needs no handshake, unless its port requires a login.
+/// A client of Kafka needs no handshake, unless its port requires authentication.
 fn accept_for_kafka<'a>(
     stream: &'a Stream,
     security: &'a Security,

@@ -7,8 +7,8 @@ use ringlog_storage::{StoreConfig, Way, make_generation, recover_in, remove_gene
 
 use super::folder::lock_folder;
 
-/// Call it when no task of the node runs any more. If it fails, as on a disk that is still full, the next
-/// start does the same.
+/// Begins the new generation. Call this when no task of the node runs any more. If it fails, as on a disk
+/// that is still full, the next start does the same.
 pub async fn begin_generation(config: &BrokerConfig) {
     if let Err(error) = try_to_begin(config).await {
         tracing::warn!(%error, "the old journals stay; earlier versions cannot start this data directory yet");

@@ -37,7 +37,7 @@ use super::summary::StartSummary;
 use super::{checkup, core_loop, lost_directory};
 
 /// Runs a node. The current core becomes shard 0 and launches the other cores. Works on a real machine and in
-/// the simulation. `is_shared`: other machines may have mounted the data folder.
+/// the simulation. `is_shared`: other machines may have mounted the data directory.
 pub async fn run(
     config: NodeConfig,
     cpus: Vec<Option<usize>>,
@@ -95,7 +95,7 @@ async fn lock_and_run(
     ended
 }
 
-/// Runs a node whose data folder is locked.
+/// Runs a node whose data directory is locked.
 async fn run_in_folder(
     config: BrokerConfig,
     cpus: Vec<Option<usize>>,
@@ -286,7 +286,8 @@ struct Up {
     recovery: Vec<RecoverySummary>,
 }
 
-/// Starts the cores and recovers the data folder. If the disk is full, it ends them and tries the next way.
+/// Starts the cores and recovers the data directory. If the disk is full, it ends them and tries the next
+/// way.
 async fn recover(
     config: &BrokerConfig,
     cpus: Vec<Option<usize>>,

@@ -32,7 +32,7 @@ impl fmt::Display for StartSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let frames = self.recovery.iter().map(|shard| shard.replayed_frames).sum::<u64>() as usize;
         let records = self.recovery.iter().map(|shard| shard.replayed_records).sum::<u64>() as usize;
-        // Several shards may find the same damaged journal.
+        // Several shards may find the same corrupt journal.
         let damaged: BTreeSet<_> = self
             .recovery
             .iter()

@@ -1,5 +1,5 @@
-//! Changes to a data folder while no broker runs: deleting a topic, to free space on a full disk before the
-//! next start, and making a cluster of the folder when the other nodes are lost.
+//! Changes to a data directory while no broker runs: deleting a topic, to free space on a full disk before
+//! the next start, and making a cluster of the directory when the other nodes are lost.
 
 pub mod recover;
 
@@ -20,7 +20,7 @@ pub enum OfflineError {
     /// A broker uses the folder.
     #[error("the data folder {} is in use by a broker: delete the topic through it, without --data", .0.display())]
     InUse(PathBuf),
-    /// The folder is not a data folder.
+    /// The directory is not a data directory.
     #[error("{} is not a data folder: it has no file `metadata`", .0.display())]
     NoFolder(PathBuf),
     /// The folder belongs to a node of a cluster, which decides about its topics.
@@ -40,7 +40,7 @@ pub enum OfflineError {
     Io(#[from] std::io::Error),
 }
 
-/// Deletes a topic and its files in a data folder that no broker uses. The next start ignores the topic's
+/// Deletes a topic and its files in a data directory that no broker uses. The next start ignores the topic's
 /// entries in the journals.
 ///
 /// # Errors If a broker uses the folder, the topic does not exist, or the folder cannot be changed.

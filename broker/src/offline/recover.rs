@@ -1,4 +1,4 @@
-//! Makes a cluster of one data folder when the disks of a majority are lost.
+//! Makes a cluster of one data directory when the disks of a majority are lost.
 //!
 //! Invariants:
 //! - Nothing is changed before the file `quorum` is written, and that is the only change. The next start does
@@ -45,7 +45,7 @@ pub enum RecoverError {
     /// A broker uses the folder.
     #[error("the data folder {} is in use by a broker; stop it first", .0.display())]
     InUse(PathBuf),
-    /// The folder is not a data folder.
+    /// The directory is not a data directory.
     #[error("{} is not a data folder: it has no file `metadata`", .0.display())]
     NoFolder(PathBuf),
     /// The folder belongs to no cluster.
@@ -68,7 +68,7 @@ pub enum RecoverError {
 /// What a folder has of its cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Remains {
-    /// The number of its node.
+    /// The number of the directory's node.
     pub node: NodeId,
     /// The id of the cluster.
     pub cluster: String,
@@ -91,9 +91,9 @@ pub struct Remains {
 /// What the folder has of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemainingPartition {
-    /// Its topic.
+    /// The partition's topic.
     pub topic: String,
-    /// Its number.
+    /// The partition's number.
     pub partition: u32,
     /// What the folder has.
     pub copy: RemainingCopy,
@@ -108,9 +108,9 @@ pub enum RemainingCopy {
     Complete,
     /// Acknowledged records may be missing at the end.
     MayLack,
-    /// It is damaged, and can only be read.
+    /// The copy is corrupt, and can only be read.
     Damaged,
-    /// Nothing.
+    /// The directory has nothing of the partition.
     Missing,
 }
 

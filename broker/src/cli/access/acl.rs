@@ -1,4 +1,4 @@
-//! `ringlog acl`: the access rules.
+//! `ringlog acl`: the ACLs.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! The commands for users, access rules and quotas.
+//! The commands for users, ACLs and quotas.
 
 pub mod acl;
 pub mod quota;

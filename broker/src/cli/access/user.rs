@@ -70,7 +70,7 @@ struct NewPassword {
     new_password_file: Option<PathBuf>,
 }
 
-/// Takes the name as rules write it, too.
+/// Parses a user's name. Also accepts `User:NAME`, as in ACLs.
 pub fn parse_name(text: &str) -> Result<String, String> {
     match text.trim().strip_prefix("User:").unwrap_or(text.trim()) {
         name if name.is_empty() || name.contains(char::is_control) => {

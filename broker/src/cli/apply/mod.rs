@@ -265,7 +265,7 @@ fn print_export(args: &ApplyArgs) -> Result<(), Failure> {
     let present = present::read(&admin)?;
     let text = export::text(&present);
     let mut gaps: Vec<_> = present.hidden.iter().map(|kind| kind.why_hidden()).collect();
-    // Kafka's tools can store what the file has no words for, such as a quota of a user with the name `*`.
+    // Kafka's tools can store what the file cannot express, such as a quota of a user with the name `*`.
     let again = file::parse(&text).ok().and_then(|wanted| diff::compare(&wanted, &present, &[]).ok());
     if again.is_none_or(|diff| !diff.changes.is_empty() || !diff.kept.is_empty()) {
         gaps.push("the file cannot state some values; `ringlog apply --dry-run` shows them");

@@ -1,4 +1,4 @@
-//! Makes a cluster of the data folder that is left.
+//! Makes a cluster of the data directory that is left.
 
 use std::path::Path;
 

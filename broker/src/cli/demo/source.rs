@@ -73,7 +73,7 @@ impl Source {
         })
     }
 
-    /// What it is, for people.
+    /// The name of the input, for people.
     pub fn name(&self) -> &str {
         &self.name
     }

@@ -12,7 +12,7 @@ use super::super::failure::Failure;
 pub struct Workspace {
     folder: TempDir,
     file_system: String,
-    /// The thread for signals holds it from a signal until the end of the process.
+    /// The thread for signals holds this lock from a signal until the end of the process.
     ending: Arc<Mutex<()>>,
 }
 

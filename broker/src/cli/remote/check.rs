@@ -16,7 +16,7 @@ use super::requests::time;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// Checks the newest point. Fails if something is missing or damaged.
+/// Checks the newest point. Fails if something is missing or corrupt.
 pub fn run(admin: &Admin, reads: bool, json: bool) -> Result<(), Failure> {
     let (found, mut output) = (wait(admin, reads)?, Output::open()?);
     if json {

@@ -41,7 +41,7 @@ impl DecodeArgs {
 
 pub struct Decoder {
     registry: Remote,
-    /// Or why there is none.
+    /// The schema of each id, or why there is none.
     schemas: BTreeMap<u32, Result<Schema, String>>,
     /// The ids about which there was a message, each with "key" or "value".
     reported: BTreeSet<(u32, &'static str)>,
@@ -75,7 +75,7 @@ impl Decoder {
     fn schema(&mut self, id: u32) -> Result<&Result<Schema, String>, Failure> {
         if !self.schemas.contains_key(&id) {
             let schema = match self.fetch(id) {
-                // These errors are about one id. A failed login (401) is about all ids.
+                // These errors are about one id. A failed authentication (401) is about all ids.
                 Err(Refused { status: Some(403 | 404), why }) => Err(why),
                 fetched => fetched?,
             };

@@ -26,7 +26,7 @@ const ANSWER_BYTES: u64 = 64 << 20;
 
 /// A registry.
 pub struct Remote {
-    /// Without the login, so that messages can show it.
+    /// The URL without user and password, so that messages can show it.
     url: String,
     authorization: Option<String>,
     agent: Agent,

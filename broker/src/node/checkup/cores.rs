@@ -1,5 +1,5 @@
-//! Asks each core for its symptoms. A core that does not answer is one too: only the first core sends the
-//! heartbeats that count.
+//! Asks each core for its symptoms. A core that does not answer is a symptom too: only the first core sends
+//! the heartbeats that count.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

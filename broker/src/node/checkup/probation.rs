@@ -11,11 +11,11 @@ use ringlog_replication::notice::Symptom;
 /// The last illness of this node.
 #[derive(Default)]
 pub struct Probation {
-    /// When it was last down, or has handed its partitions over.
+    /// When the node was last down, or has handed its partitions over.
     sick_at: Option<Instant>,
     /// The illnesses before that one, each soon after the other.
     relapses: u32,
-    /// It is down, or has not been well for long enough to take part again.
+    /// The node is down, or has not been well for long enough to take part again.
     stays_out: bool,
 }
 

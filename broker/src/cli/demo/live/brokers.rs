@@ -131,7 +131,7 @@ impl Brokers {
 impl Drop for Brokers {
     fn drop(&mut self) {
         for broker in &mut self.0 {
-            // This fails only if the process has ended already.
+            // `kill` fails only if the process has ended already.
             let _ = broker.process.kill().and_then(|()| broker.process.wait());
         }
     }
