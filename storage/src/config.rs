@@ -55,7 +55,7 @@ pub struct CompactionRules {
     pub max_lag_ms: i64,
     /// How long a segment takes new records, in milliseconds. Only sealed segments are compacted.
     pub segment_ms: i64,
-    /// How long a record without a value stays after its first compaction, in milliseconds.
+    /// How long a tombstone stays after its first compaction, in milliseconds.
     pub keep_deletes_ms: i64,
 }
 
@@ -104,7 +104,7 @@ pub struct PartitionConfig {
     /// The groups whose queues retention waits for: see
     /// [`Partition::hold_from`](crate::Partition::hold_from).
     pub retention_queues: Vec<String>,
-    /// A segment is removed as soon as these queues have done it.
+    /// A segment is removed as soon as these queues have finished all its records.
     pub retention_consumed: bool,
     /// Of each key, only the newest record is kept; `None`: all records are.
     pub compaction: Option<CompactionRules>,
@@ -112,7 +112,7 @@ pub struct PartitionConfig {
     pub is_imported: bool,
     /// If the cluster has an object store, the log is copied there.
     pub is_copied: bool,
-    /// Its uploads have a pause.
+    /// The uploads of the log are paused.
     pub is_copy_paused: bool,
     /// As `retention_bytes`, for segments that the object store has. The log still begins where it did.
     pub local_retention_bytes: Option<u64>,
@@ -172,27 +172,27 @@ impl Default for PartitionConfig {
 /// A partition, as the metadata describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionSpec {
-    /// Its id.
+    /// The partition's id.
     pub id: PartitionId,
-    /// The name of its topic, which is a part of the folder's name.
+    /// The name of the partition's topic, which is a part of the folder's name.
     pub topic_name: Rc<str>,
-    /// Its settings, which all partitions of a topic share.
+    /// The partition's settings, which all partitions of a topic share.
     pub config: Rc<PartitionConfig>,
 }
 
 /// The previous generation, as the metadata names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PreviousGeneration {
-    /// Its number.
+    /// The previous generation's number.
     pub generation: u64,
-    /// How many shards it had. Each shard wrote a journal.
+    /// How many shards the generation had. Each shard wrote a journal.
     pub shards: u32,
 }
 
 /// The settings of one shard's storage.
 #[derive(Debug, Clone)]
 pub struct StoreConfig {
-    /// The data folder. The caller holds its lock.
+    /// The data directory. The caller holds its lock.
     pub data_dir: PathBuf,
     /// This shard's number.
     pub shard: u32,
@@ -244,8 +244,8 @@ impl StoreConfig {
             .expect("the metadata file has no generation beyond the largest leader epoch")
     }
 
-    /// The log memory to use after so many bytes were read from segments. The next pause of
-    /// their reader may be twice as long.
+    /// The log memory to use after readers have read `cold_bytes` from segments. The next pause of a reader
+    /// may be twice as long.
     pub(crate) fn log_memory_after(&self, cold_bytes: u64) -> u64 {
         let needed = limits::MAX_UNFLUSHED_BYTES.saturating_add(cold_bytes.saturating_mul(2));
         if self.grows_on_demand { self.tail_bytes.min(needed) } else { self.tail_bytes }

@@ -30,7 +30,7 @@ pub enum AppendError {
     /// A write or sync failed. This shard refuses all appends until a restart.
     #[error("the storage has failed: {0}")]
     Failed(String),
-    /// The partition's log is damaged.
+    /// The partition's log is corrupt.
     #[error("the partition is quarantined: {0}")]
     Quarantined(String),
     /// The partition was deleted.
@@ -91,7 +91,7 @@ pub enum CutError {
     /// The partition was deleted.
     #[error("the partition was deleted")]
     Deleted,
-    /// The log is damaged: it must be reset instead.
+    /// The log is corrupt: it must be reset instead.
     #[error("the partition is quarantined: {0}")]
     Quarantined(String),
     /// The offset is outside the log.
@@ -133,12 +133,12 @@ pub enum ReadError {
         /// The log end.
         end: i64,
     },
-    /// The data on disk is damaged or missing.
+    /// The data on disk is corrupt or missing.
     #[error("the log is damaged at offset {offset}: {reason}")]
     Corrupt {
         /// The requested offset.
         offset: i64,
-        /// The damage.
+        /// What is corrupt or missing.
         reason: String,
     },
     /// The partition was deleted.
@@ -249,8 +249,9 @@ impl StoreError {
     /// in its place.
     ///
     /// # Errors
-    /// With any other error. The file may be whole, and can be read when the cause is gone: another owner, a
-    /// device that does not answer, no descriptor or no memory. That must never be stored as damage.
+    /// Any other error is returned. The file may be whole, and can be read when the cause is gone: another
+    /// owner, a device that does not answer, no descriptor or no memory. Such an error must never be stored
+    /// as corruption.
     pub fn unreadable(
         action: &'static str,
         path: impl Into<PathBuf>,
@@ -290,7 +291,7 @@ impl StoreError {
         matches!(self, StoreError::Io { error, .. } if is_out_of_descriptors(error))
     }
 
-    /// Whether the disk was full. Only this and a lack of descriptors can end without a restart.
+    /// Whether the disk was full. Only a full disk and a lack of descriptors can end without a restart.
     pub fn is_disk_full(&self) -> bool {
         match self {
             // A failed sync must never be tried again, whatever its error is.

@@ -29,7 +29,7 @@
 //! - An acknowledged batch is in a synced journal frame, until it is in a synced segment that a checkpoint or
 //!   a segment commit record covers.
 //! - A block with an acknowledged byte is never rewritten in place.
-//! - Damage to acknowledged data is reported, and the partition is quarantined. Nothing is deleted.
+//! - Corruption of acknowledged data is reported, and the partition is quarantined. Nothing is deleted.
 //!
 //! Tested by `acknowledged_batches_survive_kills_and_power_failures_at_any_await` and
 //! `a_damaged_batch_in_the_middle_quarantines_its_partition_only`.

@@ -85,7 +85,8 @@ pub const MIN_TAIL_BYTES: u64 = 2 * CHUNK_BYTES as u64;
 pub const DEFAULT_SEGMENT_BYTES: u64 = 1 << 30;
 /// The smallest size at which a segment may be sealed.
 pub const MIN_SEGMENT_BYTES: u64 = 4 * BLOCK_BYTES as u64;
-/// The largest. Positions in an index have 32 bits, and one batch may cross the limit.
+/// The largest size at which a segment may be sealed. Positions in an index have 32 bits, and one batch may
+/// cross the limit.
 pub const MAX_SEGMENT_BYTES: u64 = 2 << 30;
 
 /// One write of a flush ends at the first entry that reaches this size. A commit's sync also waits for the
@@ -107,7 +108,7 @@ pub const RESERVE_STEP_BYTES: u64 = 64 << 10;
 /// With `retention.ms`, a segment takes records for this part of the time, and records stay in the journal
 /// alone at most as long.
 pub const RETENTION_GRAINS: i64 = 10;
-/// The smallest value of that time.
+/// The smallest value of the time that `RETENTION_GRAINS` gives.
 pub const MIN_RETENTION_GRAIN_MS: i64 = 10_000;
 /// The time until a partition is checked again, if some of its records could not be removed yet.
 pub const RETENTION_RETRY_MS: i64 = 1_000;
@@ -130,7 +131,7 @@ pub const NAMED_PRODUCER_EXPIRES_AFTER_MS: i64 = 7 * PRODUCER_EXPIRES_AFTER_MS;
 /// One read of compaction, and the most that it writes after that. Commits wait for both.
 pub const COMPACTION_BYTES: usize = 128 << 10;
 
-/// While producers write, cold reads and compaction move so many bytes at a time, for each
+/// While producers write, cold reads and compaction move this many bytes at a time, for each
 /// [`STEP_FOR_COMMIT_OF`] that a commit takes.
 pub const SMALLEST_STEP_BYTES: usize = 64 << 10;
 /// See [`SMALLEST_STEP_BYTES`].
@@ -187,5 +188,5 @@ const _: () = assert!(DEFAULT_MEMORY_BYTES <= 256 << 20);
 
 /// The most branches of a log in an object store. Each unclean election and each restore adds one.
 pub const MAX_BRANCHES: usize = 1024;
-/// A question for the end of a log waits so long for the object store, if only that has its last records.
+/// How long a request for the end of a log waits for the object store, if the last records are only there.
 pub const REMOTE_END_WITHIN: Duration = Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! Reads logs of a data folder while no broker runs. It changes nothing.
+//! Reads logs of a data directory while no broker runs. It changes nothing.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -25,7 +25,7 @@ pub struct OfflineStore {
 /// One of the logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OfflineLog {
-    /// Its partition.
+    /// The log's partition.
     pub id: PartitionId,
     /// The first offset.
     pub start_offset: i64,
@@ -33,7 +33,7 @@ pub struct OfflineLog {
     pub end_offset: i64,
     /// The leader epoch of its last checkpoint; -1 if that had no batch.
     pub last_epoch: i32,
-    /// Damage was found. Later records may be lost, and no more can be appended.
+    /// Corruption was found. Later records may be lost, and no more can be appended.
     pub is_quarantined: bool,
 }
 
@@ -63,7 +63,7 @@ impl OfflineStore {
         })
     }
 
-    /// Reads a whole log. If the rest of it is damaged, the batches before that are returned with the error.
+    /// Reads a whole log. If the rest of it is corrupt, the batches before that are returned with the error.
     pub async fn read(&self, id: PartitionId) -> (Vec<Bytes>, Result<(), OfflineError>) {
         let mut batches = Vec::new();
         let read = self.read_into(id, &mut batches).await;
@@ -104,7 +104,7 @@ pub enum OfflineError {
     /// The folder has no such partition.
     #[error("there is no partition {0}")]
     Unknown(PartitionId),
-    /// It was quarantined.
+    /// The partition was quarantined.
     #[error("it is damaged: {0}")]
     Damaged(String),
     /// A journal cannot be read.

@@ -16,11 +16,12 @@ pub struct Branch {
     pub home: u64,
     /// The id that the topic had there.
     pub topic: u64,
-    /// The unclean election that began it, or 0. For a compacted copy, the epoch of the leader that made it.
+    /// The unclean election that began the branch, or 0. For a compacted copy, the epoch of the leader that
+    /// made it.
     pub epoch: i32,
     /// When the compacted copy began, in Unix milliseconds; 0 for other branches.
     pub copied_ms: i64,
-    /// The first offset that is read from it. It ends where the next branch begins.
+    /// The first offset that is read from the branch. The branch ends where the next branch begins.
     pub base: i64,
 }
 
@@ -33,7 +34,7 @@ pub struct RemotePart {
     pub end: i64,
     /// The offsets before this one come from a restore, and are on no disk.
     pub restored_end: i64,
-    /// The bytes of its segments.
+    /// The bytes of the remote segments.
     pub bytes: u64,
     /// No remote segment expires that is older than this, in Unix milliseconds.
     pub oldest_ms: i64,

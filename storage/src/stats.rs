@@ -75,7 +75,7 @@ stats! {
     index_rebuilds,
     /// Segment indexes loaded from their files.
     index_loads,
-    /// Damage found by reads.
+    /// Corruption found by reads.
     corrupt_reads,
 }
 

@@ -58,7 +58,7 @@ impl PartitionId {
         self == self.state_log()
     }
 
-    /// Its name within its topic, for folders and for people: `3`, `3-state` or `3-schedule`.
+    /// The log's name within its topic, for folders and for people: `3`, `3-state` or `3-schedule`.
     pub fn label(self) -> String {
         match SUFFIXES.get((self.partition >> LOG_SHIFT) as usize) {
             Some(suffix) => format!("{}{suffix}", self.records().partition),
@@ -107,7 +107,7 @@ pub struct Appended {
 pub struct ReadBatches {
     /// The batches. The first one may begin before the requested offset.
     pub batches: Vec<Bytes>,
-    /// Their total size.
+    /// The total size of the batches.
     pub bytes: usize,
     /// The offset of the next read: the offset after the last batch, or the requested one if there is no
     /// batch.
@@ -122,7 +122,7 @@ impl ReadBatches {
         ReadBatches { next_offset: offset, ..ReadBatches::default() }
     }
 
-    /// Whether it has batches, and compaction has removed all their records.
+    /// Whether the result has batches, and compaction has removed all their records.
     #[inline]
     pub fn has_only_empty_batches(&self) -> bool {
         self.bytes > 0 && self.bytes == self.batches.len() * ringlog_protocol::batch::HEADER_BYTES

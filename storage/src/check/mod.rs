@@ -1,8 +1,8 @@
-//! Checks a data folder while no broker runs: every checksum and every rule of `docs/on_disk.md`. It changes
-//! nothing.
+//! Checks a data directory while no broker runs: every checksum and every rule of `docs/on_disk.md`. It
+//! changes nothing.
 //!
-//! First it runs the survey of a recovery, so it finds what a start would find. Then it reads every segment
-//! completely, which a start does not do, and lists every folder.
+//! First the check runs the survey of a recovery, so it finds what a start would find. Then it reads every
+//! segment completely, which a start does not do, and lists every folder.
 
 mod folders;
 mod report;
@@ -22,7 +22,7 @@ use crate::recovery::{RecoverySummary, Survey, survey};
 /// folder.
 ///
 /// # Errors
-/// When a start could not recover either: a file has another format version, or cannot be read.
+/// If a start could not recover either: a file has another format version, or cannot be read.
 pub async fn check(
     data_dir: &Path,
     known: &Known,

@@ -22,9 +22,9 @@ pub struct Known {
 pub enum Weight {
     /// No data is lost, and no action is needed.
     Harmless,
-    /// Damage that a start does not look for. A reader gets an error when it reads there.
+    /// Corruption that a start does not look for. A reader gets an error when it reads there.
     OnRead,
-    /// Damage that the next start finds too.
+    /// Corruption that the next start finds too.
     AtStart,
     /// The next start fails.
     RefusesStart,
@@ -33,13 +33,13 @@ pub enum Weight {
 /// One finding.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// How serious it is.
+    /// How serious the finding is.
     pub weight: Weight,
     /// The file or folder.
     pub path: PathBuf,
     /// The position in the file.
     pub offset: u64,
-    /// The partition that it affects, if any.
+    /// The partition that the finding affects, if any.
     pub partition: Option<PartitionId>,
     /// The offsets that cannot be read because of it, if they are known.
     pub offsets: Option<Range<i64>>,
@@ -64,7 +64,7 @@ pub struct CheckedPartition {
     pub records: u64,
     /// Bytes of the segments that were read.
     pub bytes: u64,
-    /// Whether the next start refuses appends to it.
+    /// Whether the next start refuses appends to the partition.
     pub quarantined: bool,
 }
 

@@ -132,8 +132,8 @@ struct Look<'a> {
 }
 
 impl Look<'_> {
-    /// Reads the segment. After damage it continues at the next position that the index knows. Returns the
-    /// end of the last entry, if there was no damage.
+    /// Reads the segment. After corruption it continues at the next position that the index knows. Returns
+    /// the end of the last entry, if there was no corruption.
     async fn walk(&mut self) -> Option<u64> {
         let (mut position, mut offset) = (BLOCK, self.segment.base_offset());
         let mut whole = true;
@@ -169,7 +169,7 @@ impl Look<'_> {
         }
     }
 
-    /// Reports damage. Reads continue after it at offset `until`.
+    /// Reports corruption. Reads continue after it at offset `until`.
     fn report_damage(&mut self, damage: WalkError, until: i64) {
         let path = self.segment.path();
         let (position, offset, reason) = match damage {
@@ -241,7 +241,7 @@ impl IndexLook {
         }
     }
 
-    /// The first indexed position after the damage. Readers continue there too.
+    /// The first indexed position after the corruption. Readers continue there too.
     fn next_after(&mut self, damage: &WalkError) -> Option<(u64, i64)> {
         // If the header is wrong, nothing in the file is read.
         let WalkError::Damaged { position: position @ 1.., offset, .. } = damage else { return None };

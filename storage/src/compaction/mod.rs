@@ -33,7 +33,7 @@ use crate::store::inner::Inner;
 use error::CompactionError;
 use newest::Newest;
 
-/// How often partitions are looked at that could not be compacted yet.
+/// The time between two checks of the partitions that could not be compacted yet.
 const EVERY: Duration = Duration::from_secs(15);
 
 /// The pause before old files are removed again, after the system had no free descriptor.
@@ -53,12 +53,12 @@ pub(crate) async fn run(inner: Rc<Inner>) {
                 Err(error) => {
                     tracing::warn!(partition = %id, %error, "a partition could not be compacted");
                     match error {
-                        // What a failed sync has lost, a later one does not bring back.
+                        // A later sync does not restore what a failed sync has lost.
                         CompactionError::Store(error) if error.is_failed_sync() => {
                             inner.health.fail(error.to_string());
                         }
                         CompactionError::Store(_) => inner.shared.compactable.add_later(id),
-                        // An unreadable segment stays so. The next look is after the next new segment.
+                        // A retry cannot read the segment either. The next new segment starts the next try.
                         CompactionError::Segment(..) => {}
                     }
                 }
@@ -67,8 +67,8 @@ pub(crate) async fn run(inner: Rc<Inner>) {
     }
 }
 
-/// Compacts a partition if it has enough new records. Returns false if it must be looked at again without a
-/// new segment.
+/// Compacts a partition if it has enough new records. Returns false if the partition must be checked again,
+/// even without a new segment.
 async fn compact(inner: &Rc<Inner>, partition: &Rc<Partition>) -> Result<bool, CompactionError> {
     let Some(_working) = partition.activity().enter() else { return Ok(true) };
     let rules = partition.config().compaction.clone();
@@ -76,7 +76,7 @@ async fn compact(inner: &Rc<Inner>, partition: &Rc<Partition>) -> Result<bool, C
     let clock = inner.shared.agenda.clock();
     clock.now_ms();
     if clock.is_in_doubt() {
-        // Deletions would go too early.
+        // The wall clock has jumped, so tombstones could be removed too early.
         return Ok(false);
     }
     let now_ms = wall_clock_ms();
@@ -97,7 +97,7 @@ async fn compact(inner: &Rc<Inner>, partition: &Rc<Partition>) -> Result<bool, C
     for segment in segments.iter().filter(is_new) {
         (newest, until) = rewrite::note_keys(partition, segment, newest, until).await?;
         if until < segment.end_offset() {
-            // There are too many keys for one pass. The next one goes on from there.
+            // There are too many keys for one pass. The next pass continues where this one stopped.
             reached("compaction in several passes");
             break;
         }
@@ -118,7 +118,8 @@ async fn compact(inner: &Rc<Inner>, partition: &Rc<Partition>) -> Result<bool, C
     Ok(false)
 }
 
-/// The sealed segments that may be compacted, and whether more will be without a new segment.
+/// The sealed segments that may be compacted, and whether more of them will become ready without a new
+/// segment.
 async fn decided(partition: &Partition, rules: &CompactionRules, now_ms: i64) -> (Vec<Rc<Segment>>, bool) {
     let mut segments = partition.segments();
     segments.pop();
@@ -136,11 +137,11 @@ async fn decided(partition: &Partition, rules: &CompactionRules, now_ms: i64) ->
     (segments, false)
 }
 
-/// Makes checkpoints until a start reads none that names one of these segments. Returns false if that is not
-/// possible now.
+/// Makes checkpoints until no checkpoint that a start may read names one of these segments. Returns false if
+/// that is not possible now.
 async fn leave_behind(inner: &Rc<Inner>, partition: &Partition, segments: &[Rc<Segment>]) -> bool {
     let is_done = || segments.iter().all(|segment| segment.end_offset() <= partition.named_from());
-    // The first one lets the next one name the active segment.
+    // The first checkpoint lets the second one name the active segment.
     for _ in 0..2 {
         let lock = inner.flusher.lock.acquire().await;
         if is_done() || inner.closing.get() {
@@ -159,7 +160,7 @@ async fn leave_behind(inner: &Rc<Inner>, partition: &Partition, segments: &[Rc<S
 async fn is_late(segments: &[Rc<Segment>], from: i64, rules: &CompactionRules, now_ms: i64) -> bool {
     let oldest = segments.iter().find(|segment| segment.end_offset() > from);
     let Some(oldest) = oldest.filter(|_| rules.max_lag_ms < i64::MAX) else { return false };
-    // This finds out when its first records arrived, too.
+    // This call also reads when the segment's first records arrived.
     let _ = oldest.last_write_ms().await;
     oldest.begun_ms().is_some_and(|begun| begun.saturating_add(rules.max_lag_ms) <= now_ms)
 }
@@ -191,7 +192,7 @@ async fn put_in_place(
 ) -> Result<bool, CompactionError> {
     let (first, dir) = (&old[0], partition.dir());
     let _lock = inner.flusher.lock.acquire().await;
-    // After a cut, the records are gone that have replaced others.
+    // A cut may have removed the newer records that replaced the compacted ones.
     if !partition.has_segments(old) || partition.last_cut() != last_cut {
         let _ = fs::remove_file(compacted.path()).await;
         return Ok(false);
@@ -201,7 +202,7 @@ async fn put_in_place(
     let opening = first.hold_opening().await;
     fs::rename(compacted.path(), first.path()).await.map_err(StoreError::io("renaming", compacted.path()))?;
     let new = partition.in_place(&compacted);
-    // Until the old indexes are removed, none is taken for that of the new segment.
+    // The lock keeps readers from using an old index for the new segment, until the old indexes are removed.
     let indexing = new.hold_indexing().await;
     partition.replace_segments(old, new);
     drop(opening);

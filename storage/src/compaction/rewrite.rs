@@ -120,7 +120,7 @@ pub(super) async fn rewrite(
 ) -> Result<Segment, CompactionError> {
     let base_offset = segments[0].base_offset();
     let compacted = Segment::create(partition.compaction_context(), base_offset, Some(base_offset)).await?;
-    // Its index belongs to the final name.
+    // Write no index yet: an index belongs to the segment's final name.
     compacted.retire();
     for segment in segments {
         let mut pass = Pass {
@@ -158,7 +158,7 @@ struct Pass {
     rules: CompactionRules,
     now_ms: i64,
     aborted: Vec<AbortedTransaction>,
-    /// A replica may lack the newest deletions and markers.
+    /// A replica may lack the newest tombstones and markers.
     keeps_deletes: bool,
     /// The base offset of each producer's last batch.
     last_batches: HashSet<i64>,
@@ -173,7 +173,7 @@ struct Removed {
 }
 
 impl Pass {
-    /// What stays of consecutive batches, with `is_end` the last ones of the segment.
+    /// What stays of consecutive batches. `is_end`: they are the last batches of the segment.
     fn compact(&mut self, batches: &[Bytes], is_end: bool) -> Result<Vec<FlushEntry>, String> {
         let mut entries = Vec::new();
         for batch in batches {
@@ -209,13 +209,13 @@ impl Pass {
             keeps_deletes: self.keeps_deletes,
         };
         let kept = if is_aborted(header, &self.aborted) { None } else { compact(batch, &rules)? };
-        // A new replica learns from the last batch of a producer which ones are repeated.
+        // A new replica needs the last batch of each producer to recognize duplicates.
         let is_last = self.last_batches.contains(&header.base_offset);
         Ok(kept.or_else(|| is_last.then(|| emptied(header))))
     }
 
-    /// Readers need the marker of an aborted transaction. From the other one, replicas learn that the
-    /// transaction has ended; it goes when all had time to read it.
+    /// Readers need the marker of an aborted transaction. A commit marker shows replicas that the transaction
+    /// has ended; it is removed when all of them have had time to read it.
     fn keeps_marker(&self, header: &BatchHeader, batch: &Bytes) -> bool {
         let is_commit = Marker::read(header, batch).is_some_and(|marker| marker.is_commit);
         !is_commit

@@ -11,7 +11,7 @@ use ringlog_reactor::sleep;
 /// topic.
 const LOOK_AGAIN: Duration = Duration::from_millis(1);
 
-/// The right to create partition folders. All shards of a node share one.
+/// The permission to create partition folders. All shards of a node share one.
 #[derive(Debug, Clone, Default)]
 pub struct FolderTurn(Arc<AtomicBool>);
 

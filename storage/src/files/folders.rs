@@ -23,8 +23,8 @@ use crate::files::{layout, side_files};
 use crate::flush::reserve::Reserve;
 use crate::types::PartitionId;
 
-/// Creates the folder of a new generation, and those of all journals and topics, durably. Call it before any
-/// shard recovers.
+/// Creates the folder of a new generation, and the folders of all journals and topics, durably. Call it
+/// before any shard recovers.
 ///
 /// # Errors
 /// When a folder cannot be created, or when there are journals of this generation or a later one. In the
@@ -69,8 +69,8 @@ pub async fn make_generation(data_dir: &Path, generation: u64) -> Result<(), Rec
     Ok(make_durable(&layout::generation_dir(data_dir, generation), data_dir).await?)
 }
 
-/// With this file, an operator accepts that folders of the data folder are lost. The next start then goes on
-/// without their records.
+/// With this file, an operator accepts that folders of the data directory are lost. The next start then goes
+/// on without their records.
 pub const ACCEPT_LOSS: &str = "accept-loss";
 
 /// Fails if a folder with records is missing: the live journals, or the folder of one of these topics (name

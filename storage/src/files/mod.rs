@@ -1,4 +1,4 @@
-//! Files and folders: their names, their descriptors, and reads that expect damage.
+//! Files and folders: their names, their descriptors, and reads that expect corruption.
 
 pub(crate) mod blocks;
 pub(crate) mod descriptors;

@@ -1,4 +1,4 @@
-//! The size of the steps of work that producers would have to wait for: reads of old records, and compaction.
+//! The size of the steps of background work, which can delay producers: reads of old records, and compaction.
 //!
 //! A commit waits for the step that the disk has begun. So while there are commits, a step takes less time
 //! than one of them. A slow or busy disk gets large steps, so that readers can still catch up there.
@@ -13,15 +13,15 @@ use crate::limits::{SMALLEST_STEP_BYTES, STEP_FOR_COMMIT_OF};
 /// After this time without a commit, there are no producers.
 const QUIET_AFTER: Duration = Duration::from_millis(100);
 
-/// The size of the steps of work that producers would have to wait for.
+/// The size of the steps of background work, which can delay producers.
 #[derive(Default)]
 pub(crate) struct Pace {
-    /// When the last commit has ended, and how long the faster ones take.
+    /// When the last commit ended, and how long the faster commits take.
     commits: Cell<Option<(Instant, Duration)>>,
 }
 
 impl Pace {
-    /// A commit has ended. A slow one counts little, because it may have waited for a step.
+    /// Records the time of a commit. A slow commit has little weight, because it may have waited for a step.
     pub(crate) fn committed(&self, took: Duration) {
         let usual = self.commits.get().map_or(took, |(_, usual)| took.min(usual + usual / 16));
         self.commits.set(Some((turn_began(), usual.max(Duration::from_micros(1)))));

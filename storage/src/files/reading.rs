@@ -1,4 +1,4 @@
-//! Reads files that may be damaged or replaced by something else, and repeats reads that fail.
+//! Reads files that may be corrupt or replaced by something else, and repeats reads that fail.
 
 use std::future::Future;
 use std::io::{self, ErrorKind};
@@ -29,7 +29,7 @@ pub(crate) fn is_of_the_medium(error: &io::Error) -> bool {
     error.raw_os_error() == Some(EIO)
 }
 
-/// Fails if it is not a file.
+/// Fails if `kind` is not a regular file.
 pub(crate) fn check_kind(kind: Kind) -> io::Result<()> {
     match kind {
         Kind::File => Ok(()),
@@ -44,7 +44,7 @@ pub(crate) async fn open_file(path: &Path, options: &OpenOptions) -> io::Result<
     retried(|| File::open(path, options)).await.map_err(of_the_file_system)
 }
 
-/// A file that cannot even be opened may be whole. So this error does not count as one of the medium.
+/// A file that cannot even be opened may be whole. So this error does not count as a media error.
 fn of_the_file_system(error: io::Error) -> io::Error {
     match is_of_the_medium(&error) {
         true => io::Error::other(format!("it cannot be opened: {error}")),

@@ -5,7 +5,7 @@
 //!   copy is complete.
 //! - What an older copy needs is deleted only after both copies were replaced. So a start may use either
 //!   copy. It uses the newer one, because then less is replayed.
-//! - If one copy is damaged or cannot be read, nothing is lost: a start reports it, and the first checkpoint
+//! - If one copy is corrupt or cannot be read, nothing is lost: a start reports it, and the first checkpoint
 //!   writes both copies again.
 //!
 //! Tested by `acknowledged_batches_survive_kills_and_power_failures_at_any_await`,
@@ -79,11 +79,11 @@ pub(crate) async fn read(dir: &Path, generation: u64, shard: u32) -> Result<Read
 /// Why a copy is not used.
 enum Unusable {
     Damaged(String),
-    /// It may be whole.
+    /// The copy may be whole.
     Unread(StoreError),
 }
 
-/// Reads one copy. Also says whether its release wrote no other one.
+/// Reads one copy. Also returns whether its format is so old that no second copy exists.
 async fn read_copy(
     path: &Path,
     generation: u64,

@@ -110,7 +110,7 @@ pub(crate) async fn put_segment_aside(dir: &Path, base_offset: i64) -> Result<Pa
     Ok(to)
 }
 
-/// Renames the folder of a damaged partition before a reset, to keep its files.
+/// Renames the folder of a corrupt partition before a reset, to keep its files.
 pub(crate) async fn keep_damaged(partition: &Partition) -> Result<(), StoreError> {
     let dir = partition.dir();
     let to = free_name(|attempt| layout::damaged_dir(&dir, attempt)).await?;

@@ -146,7 +146,7 @@ pub async fn replace_copies(folder: &Path, copies: &[PathBuf], contents: &[u8]) 
                     turn = Some(fs::take_turn(folder).await);
                 }
                 match reserve.replace_on_full_disk(path, contents).await {
-                    // What the second reserve has left is enough for the second copy too.
+                    // The rest of the second reserve is enough for the second copy too.
                     Err(error) if is_full(&error) => reserves[1].replace_on_full_disk(path, contents).await?,
                     replaced => replaced?,
                 }
@@ -178,7 +178,7 @@ async fn refill(folder: &Path, reserves: &[Reserve; 2], file_bytes: usize) -> io
     if !has_grown {
         return Ok(());
     }
-    // A start after a power failure needs them too.
+    // A start after a power failure needs the reserves too.
     for reserve in reserves {
         if let Ok(file) = File::open(&reserve.path, &OpenOptions::new().write(true)).await {
             file.sync_all().await?;
@@ -188,7 +188,7 @@ async fn refill(folder: &Path, reserves: &[Reserve; 2], file_bytes: usize) -> io
 }
 
 /// Like [`replace_copies`], for changes that need more space and free none: it leaves the reserves to the
-/// others. On a full disk it fails, also if a reserve was used and cannot be filled again.
+/// changes that free space. On a full disk it fails, also if a reserve was used and cannot be filled again.
 ///
 /// # Errors
 /// The first error. On a full disk, both copies have the old content.

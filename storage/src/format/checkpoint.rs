@@ -67,7 +67,7 @@ const NO_SEGMENT: i64 = -1;
 /// All fields of a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// The journal it belongs to.
+    /// The journal that the checkpoint belongs to.
     pub journal: JournalIdentity,
     /// Written by an orderly shutdown: everything in the journal is also in segments.
     pub clean: bool,
@@ -82,7 +82,7 @@ pub struct Checkpoint {
 pub struct PartitionPoint {
     /// The partition.
     pub id: PartitionId,
-    /// Acknowledged data is missing or damaged: appends are refused.
+    /// Acknowledged data is missing or corrupt: appends are refused.
     pub quarantined: bool,
     /// Records after `next_offset` were lost with a journal. So the quarantine stays even if the segments are
     /// whole.

@@ -57,7 +57,7 @@ impl CutRecord {
         u32_at(encoded, CRC)
     }
 
-    /// Reads the record at the front of `bytes`, and its checksum. `None` if it is incomplete or damaged, or
+    /// Reads the record at the front of `bytes`, and its checksum. `None` if it is incomplete or corrupt, or
     /// has impossible values.
     pub fn decode(bytes: &[u8]) -> Option<(CutRecord, u32)> {
         let bytes = bytes.first_chunk::<CUT_BYTES>().filter(|bytes| CutRecord::begins(&bytes[..]))?;

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a decoded [`Entry`] is complete, and its envelope, its batch header and its length fit
 //! together. The records are checked separately ([`Entry::body_is_sound`]), because the partition of a
-//! damaged body is known, and the partition of a damaged envelope is not. Tested by `fuzz_entry`.
+//! corrupt body is known, and the partition of a corrupt envelope is not. Tested by `fuzz_entry`.
 
 use super::envelope::{ENVELOPE_BYTES, Envelope, EnvelopeError, KIND_AT, PREFIX_BYTES};
 use super::fields::u32_at;

@@ -65,7 +65,7 @@ pub struct Envelope {
     pub length: u32,
     /// The partition.
     pub id: PartitionId,
-    /// How it gets into a segment.
+    /// How the entry gets into a segment.
     pub kind: EntryKind,
     /// Checksum over the fields above and the batch's first [`PREFIX_BYTES`].
     pub crc: u32,

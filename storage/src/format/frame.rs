@@ -113,7 +113,7 @@ impl JournalIdentity {
 
     /// Reads frame `sequence` at the front of `bytes`, which contain the rest of the journal file.
     ///
-    /// The frame is complete if the walk reaches a valid end marker. A damaged batch body does not end the
+    /// The frame is complete if the walk reaches a valid end marker. A corrupt batch body does not end the
     /// walk: the step of its entry reports it.
     pub fn walk<'a>(&self, bytes: &'a [u8], sequence: u64) -> FrameWalk<'a> {
         let identity = *self;

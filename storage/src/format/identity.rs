@@ -14,7 +14,7 @@ pub struct JournalIdentity {
 /// The active segment of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ActiveSegment {
-    /// Its base offset, which is also its file name.
+    /// The segment's base offset, which is also its file name.
     pub base_offset: i64,
     /// The bytes on stable storage, header included.
     pub bytes: u64,

@@ -1,5 +1,5 @@
 //! A segment's index: the positions of some of its batches, by offset and by time. It is a cache. If it is
-//! missing, damaged or from another segment, it is built again from the segment.
+//! missing, corrupt or from another segment, it is built again from the segment.
 //!
 //! Invariant of a decoded index: offsets and positions increase from one entry to the next, and timestamps
 //! never decrease.

@@ -131,7 +131,7 @@ impl<R: Read> SideFileReader<R> {
     /// Reads the header.
     ///
     /// # Errors
-    /// Those of `source`.
+    /// The errors of `source`.
     pub fn new(source: R) -> io::Result<SideFileReader<R>> {
         let mut reader =
             SideFileReader { source, buffer: BytesMut::new(), header: Err(FormatError::Short), next: None };
@@ -152,7 +152,7 @@ impl<R: Read> SideFileReader<R> {
     /// The next part. `None` at the end.
     ///
     /// # Errors
-    /// Those of the source.
+    /// The errors of the source.
     pub fn read(&mut self) -> io::Result<Option<SideItem>> {
         loop {
             let entry = match Entry::decode(&self.buffer) {

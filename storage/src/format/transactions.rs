@@ -8,7 +8,7 @@ use crate::partition::transactions::{AbortedTransaction, EndedTransaction, Trans
 pub const HEADER_BYTES: usize = 12;
 /// Bytes of an open transaction.
 pub const OPEN_BYTES: usize = 16;
-/// Bytes of one whose marker may be removed.
+/// Bytes of an ended transaction whose marker may be removed.
 pub const ENDED_BYTES: usize = 24;
 /// Bytes of an aborted transaction.
 pub const ABORTED_BYTES: usize = 32;

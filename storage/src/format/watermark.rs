@@ -3,7 +3,7 @@
 use super::fields::{i64_at, put, u32_at, u64_at};
 use crate::types::PartitionId;
 
-/// Bytes of an entry. It never crosses the end of a sector, so a crash leaves the old or the new one.
+/// Bytes of an entry. An entry never crosses the end of a sector, so a crash leaves the old or the new one.
 pub const WATERMARK_BYTES: usize = 32;
 
 const TOPIC: usize = 0;

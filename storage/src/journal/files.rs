@@ -27,7 +27,7 @@ use crate::limits::{BLOCK_BYTES, CHUNK_BYTES};
 /// One journal file.
 pub(crate) struct JournalFile {
     pub(crate) file: Rc<File>,
-    /// It has frames, of this generation or an older one.
+    /// The file has frames, of this generation or an older one.
     pub(crate) used: bool,
 }
 

@@ -59,7 +59,7 @@ struct OpenFrame {
     partitions: Vec<PartitionEnd>,
     /// The length for which the journal files have space.
     most_bytes: usize,
-    /// A client waits until it is durable.
+    /// A client waits until the frame is durable.
     commit_requested: bool,
 }
 
@@ -93,9 +93,9 @@ pub(crate) struct Journal {
 /// The room at the end of the journal that only some logs use.
 #[derive(Clone, Copy, Default)]
 struct KeptRoom {
-    /// The log that may use all of it, and the bytes that only that one uses.
+    /// The log that may use all of this room, and the bytes that only this log may use.
     first: Option<(PartitionId, usize)>,
-    /// The bytes before those, for state logs.
+    /// Further bytes that only state logs and the log in `first` may use.
     for_states: usize,
 }
 

@@ -37,7 +37,7 @@ pub(crate) struct LogMemory {
     /// The oldest chunks, which were found flushed, and their bytes. They stay only for readers.
     cached: VecDeque<Chunk>,
     cached_bytes: u64,
-    /// The later ones. All are sorted by their numbers.
+    /// The newer chunks. All chunks are sorted by their numbers.
     chunks: VecDeque<Chunk>,
     /// The chunk for new frames. Its number is larger than all others.
     open: Option<Chunk>,
@@ -215,7 +215,7 @@ impl LogMemory {
         std::mem::take(&mut self.growth)
     }
 
-    /// Whether that is more than half of what may be unflushed.
+    /// Whether the chunks opened since the last `take_growth` have more than half of what may be unflushed.
     pub(crate) fn has_grown_by_half(&self) -> bool {
         self.growth > self.limit.min(MAX_UNFLUSHED_BYTES) / 2
     }

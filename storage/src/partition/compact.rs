@@ -17,8 +17,9 @@ impl Partition {
         self.upkeep.compacted_end.set(end);
     }
 
-    /// Sets whether compaction keeps all records without a value, and all markers of transactions. A replica
-    /// that is behind may have what they delete or end. Without them, it would keep that forever.
+    /// Sets whether compaction keeps all tombstones, and all markers of transactions. A replica that is
+    /// behind may still have the deleted records or the open transactions, and would otherwise keep them
+    /// forever.
     pub fn keep_deletes(&self, keeps: bool) {
         self.upkeep.keeps_deletes.set(keeps);
     }

@@ -115,7 +115,7 @@ impl Partition {
         self.ends.acked_early_end.set(self.ends.acked_early_end.get().min(to));
         self.files.synced.set((to, Some(ActiveSegment { base_offset: to, bytes: BLOCK_BYTES as u64 })));
         self.files.unsynced.set(false);
-        // The next segments have names of their own, and were not compacted.
+        // The segments after the cut are new: no checkpoint names them, and they are not compacted.
         for end in [&self.files.named_from, &self.upkeep.compacted_end] {
             end.set(end.get().min(to));
         }

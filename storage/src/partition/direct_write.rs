@@ -147,7 +147,7 @@ impl Partition {
 
     /// Takes the runs that [`Partition::next_runs`] has counted, if they are still there.
     pub(crate) fn take_runs(&self, segment: &Segment, position: u64, bytes: usize) -> Option<Vec<WriteRun>> {
-        // During an await, they may have been refused and replaced by others.
+        // During an await, the runs may have been refused and replaced by others.
         let bytes = self.next_runs(segment, position, bytes).filter(|next| *next <= bytes)?;
         let runs = &mut *self.runs.borrow_mut();
         let (mut taken, mut left) = (Vec::new(), bytes);
@@ -167,7 +167,7 @@ impl Partition {
     pub(crate) fn refuse_unwritten(&self) -> bool {
         let acked_early_end = match (self.role(), self.config().ack) {
             (Role::LeadsAlone { .. }, TopicAck::Disk) => self.ends.acked_early_end.get(),
-            // Other nodes or readers may have it already.
+            // Other nodes or readers may have the batch already.
             (Role::Leads { .. } | Role::Follows, _) | (_, TopicAck::Memory) => i64::MAX,
         };
         let Some(from) = self.runs.borrow_mut().remove_unwritten(acked_early_end) else { return false };

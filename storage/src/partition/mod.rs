@@ -117,11 +117,11 @@ impl Shared {
 /// What is known about the folder of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Folder {
-    /// It may exist; then an earlier start has created it.
+    /// The folder may exist. If it does, an earlier start has created it.
     Unknown,
-    /// This process has created it, and has not synced it yet. No sync of it has failed.
+    /// This process has created the folder, and has not synced it yet. No sync of it has failed.
     Made,
-    /// It exists on stable storage.
+    /// The folder exists on stable storage.
     Durable,
 }
 
@@ -183,9 +183,9 @@ struct FolderState {
 struct Upkeep {
     /// The offset up to which this start has compacted the log.
     compacted_end: Cell<i64>,
-    /// Compaction removes no deletions.
+    /// Compaction removes no tombstones.
     keeps_deletes: Cell<bool>,
-    /// The queues that retention waits for have done all records before this offset.
+    /// The queues that retention waits for have finished all records before this offset.
     held_from: Cell<i64>,
     /// The time at which retention checks the partition.
     retention_due: Cell<i64>,
@@ -209,7 +209,7 @@ pub struct Partition {
     role: Cell<Role>,
     /// The leader epochs of the whole log.
     epochs: RefCell<Epochs>,
-    /// The last of them, or -1 if none is known.
+    /// The last leader epoch, or -1 if none is known.
     last_epoch: Cell<i32>,
     /// The frame with the record of the last cut.
     last_cut: Cell<u64>,
@@ -233,13 +233,13 @@ pub struct Partition {
     last_chunk: Cell<ChunkId>,
     /// The last frame with an entry of the partition, and the partition's index in that frame's list.
     frame_slot: Cell<(u64, usize)>,
-    /// Is in the queue of partitions to flush.
+    /// The partition is in the queue of partitions to flush.
     pub(crate) flush_queued: Cell<bool>,
-    /// Is in the next result of [`Store::advanced`](crate::Store::advanced).
+    /// The partition is in the next result of [`Store::advanced`](crate::Store::advanced).
     pub(crate) advance_noted: Cell<bool>,
-    /// Is in the next write of the high watermarks.
+    /// The partition is in the next write of the high watermarks.
     pub(crate) watermark_noted: Cell<bool>,
-    /// Its index among the partitions of the shard.
+    /// The partition's index among the partitions of the shard.
     index: Index,
 }
 
@@ -271,8 +271,8 @@ impl Partition {
             },
             upkeep: Upkeep {
                 compacted_end: Cell::new(0),
-                // Until the cluster's metadata is known, a replica may be behind.
                 held_from: Cell::new(0),
+                // Until the cluster's metadata is known, a replica may be behind.
                 keeps_deletes: Cell::new(is_replicated),
                 retention_due: Cell::new(NEVER),
                 unsynced_start: Cell::new(None),
@@ -374,7 +374,7 @@ impl Partition {
         &self.topic_name
     }
 
-    /// Its name, id and settings.
+    /// The partition's name, id and settings.
     pub fn spec(&self) -> PartitionSpec {
         let (topic_name, config) = (Rc::clone(&self.topic_name), Rc::clone(&self.config.borrow()));
         PartitionSpec { id: self.id, topic_name, config }
@@ -385,7 +385,7 @@ impl Partition {
         Ref::map(self.config.borrow(), |config| &**config)
     }
 
-    /// Changes the settings. They hold for new records, and for all segments.
+    /// Changes the settings. They apply to new records, and for all segments.
     ///
     /// # Panics
     /// If `ack` or `is_replicated` changes, because the high watermark depends on them.
@@ -468,7 +468,7 @@ impl Partition {
         self.readers.grown(appended.map_or(0, |appended| bytes.saturating_sub(appended)))
     }
 
-    /// Wakes all who wait for a change, so that they look again.
+    /// Wakes all tasks that wait for a change, so that they check the partition again.
     pub fn wake_readers(&self) {
         self.readers.notify_all();
     }
@@ -519,7 +519,8 @@ impl Partition {
         self.ends.refused_from.take()
     }
 
-    /// Handles damage that was found by a read: the partition accepts no more batches until the next start.
+    /// Handles corruption that was found by a read: the partition accepts no more batches until the next
+    /// start.
     fn quarantine_for_now(&self, reason: &str) {
         reached("damage found by a read");
         count(&self.shared.counters.corrupt_reads);
@@ -536,7 +537,7 @@ impl Partition {
         self.readers.notify_all();
     }
 
-    /// Quarantines the partition, because acknowledged data is lost or damaged. The next start does the same,
+    /// Quarantines the partition, because acknowledged data is lost or corrupt. The next start does the same,
     /// unless its segments are whole then and it does not lack its end.
     pub(crate) fn quarantine_for_good(&self, reason: &str, lacks_end: bool) {
         reached("partition quarantined");

@@ -66,7 +66,7 @@ pub struct ProducedBatch {
 /// The state of a producer in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProducerState {
-    /// Its epoch.
+    /// The producer's epoch.
     pub epoch: i16,
     /// The sequence number of its next batch.
     pub next_sequence: i32,
@@ -79,9 +79,9 @@ pub struct ProducerState {
 /// A producer of a partition, for people who look for hanging transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ActiveProducer {
-    /// Its id.
+    /// The producer's id.
     pub id: i64,
-    /// Its epoch.
+    /// The producer's epoch.
     pub epoch: i16,
     /// The sequence number of its last record, if it has written any in this epoch.
     pub last_sequence: Option<i32>,
@@ -253,7 +253,7 @@ impl Producers {
 
     /// Makes room. It removes an eighth of all producers at once, because it has to search for the oldest.
     fn forget_oldest(&mut self) {
-        // Those with a name go last.
+        // Named producers are removed last.
         let time = |id, state: &ProducerState| (is_named(id), state.last_write_ms);
         let mut times: Vec<_> = self.known.iter().map(|((_, id), state)| time(*id, state)).collect();
         let (_, newest_to_go, _) = times.select_nth_unstable(MAX_PRODUCERS / 8);

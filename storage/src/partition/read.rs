@@ -206,7 +206,7 @@ impl Partition {
     }
 
     /// Reads all batches after `point`, up to the end of the segments, and calls `see` for each. An error
-    /// names the damaged file.
+    /// names the corrupt file.
     pub(crate) async fn check_from(
         &self,
         point: &PartitionPoint,
@@ -297,7 +297,7 @@ impl Partition {
             if segment.end_offset() <= self.disk_start() {
                 continue;
             }
-            // If compaction has replaced it, its offsets are read from the new one.
+            // If compaction has replaced the segment, its offsets are read from the new segment.
             let found = if segment.is_retired() { Ok(Some(segment.base_offset())) } else { found };
             let found = found.map_err(|error| match error {
                 _ if self.is_deleted() => ReadError::Deleted,

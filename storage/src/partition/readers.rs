@@ -14,7 +14,8 @@ pub(super) struct Readers(OnceCell<Box<Waiting>>);
 struct Waiting {
     for_change: Notify,
     for_bytes: Notify,
-    /// The fewest bytes that must still be appended for a task that waits for bytes. `None`: none does.
+    /// The fewest bytes that must still be appended for a task that waits for bytes. `None`: no task waits
+    /// for bytes.
     missing: Cell<Option<usize>>,
 }
 

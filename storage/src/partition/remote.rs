@@ -80,7 +80,7 @@ impl Partition {
     /// Takes the remote part of the leader. It may end after this log.
     pub fn follow_remote_part(&self, new: RemotePart) {
         if new.end < self.disk_start() {
-            // An earlier leader has uploaded more than this one knows.
+            // An earlier leader has uploaded more than the current leader knows.
             reached("follower keeps its remote part");
             self.change_remote_part(|own| own.end_at(self.disk_start()));
         } else {
@@ -150,7 +150,7 @@ impl Partition {
         while let Ok((id, state)) = producer::take(&mut encoded, self.local_start()) {
             if producers.get(self.id(), id).is_none() && !mutant("reset-without-producers") {
                 producers.restore(self.id(), vec![(id, state)]);
-                // No journal has its batches, so only a checkpoint keeps it.
+                // No journal has this producer's batches, so only a checkpoint can store its state.
                 let remote = &self.shared.remote;
                 remote.changes.update(|count| count + 1);
                 remote.urgent.set(remote.changes.get());
@@ -173,7 +173,8 @@ impl Partition {
         }
     }
 
-    /// Searches the offsets that only the object store has. It is asked only if it can have the answer.
+    /// Searches the offsets that only the object store has. The store gets a request only if it can have the
+    /// answer.
     pub(super) async fn remote_offset_for_time(&self, time_ms: i64) -> Result<Option<(i64, i64)>, ReadError> {
         if !self.is_remote(self.start_offset())
             || self.remote_part().is_some_and(|part| part.newest_ms < time_ms)

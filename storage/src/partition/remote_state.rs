@@ -13,9 +13,9 @@ pub(crate) struct SharedRemote {
     pub(crate) has_uploads: Cell<bool>,
     /// Counts the changes of all remote parts.
     pub(crate) changes: Cell<u64>,
-    /// The last of them that a checkpoint has.
+    /// The last change that a checkpoint has.
     pub(crate) stored: Cell<u64>,
-    /// The last of them that a follower must store before any further batch.
+    /// The last change that a follower must store before any further batch.
     pub(crate) urgent: Cell<u64>,
 }
 
@@ -25,7 +25,7 @@ pub(super) struct Remote {
     /// `i64::MAX` without a part.
     pub(super) start: Cell<i64>,
     restored_end: Cell<i64>,
-    /// Counts its changes; 0 if there was never a part.
+    /// Counts the changes of the remote part; 0 if there was never a part.
     pub(super) version: Cell<u32>,
 }
 

@@ -36,13 +36,15 @@ fn span_ms(keep_ms: u64) -> i64 {
     i64::try_from(keep_ms).unwrap_or(NEVER)
 }
 
-/// The oldest segments of a partition, which may go.
+/// The oldest segments of a partition, which may be removed.
 #[derive(Default)]
 struct Expired {
     segments: Vec<Rc<Segment>>,
-    /// The whole log begins here then. The later ones of these segments stay in the object store.
+    /// The start of the whole log after the removal. The removed segments from here on stay in the object
+    /// store.
     start: i64,
-    /// The newest timestamp of the records that only the object store has then, if there are any.
+    /// The newest timestamp of the records that only the object store has after the removal, if there are
+    /// any.
     remote_ms: Option<i64>,
 }
 
@@ -188,7 +190,7 @@ impl Partition {
             self.sync().await?;
         }
         if self.remote_version() != version {
-            // Those segments were chosen for another remote part.
+            // The expired segments were chosen for another remote part.
             self.schedule_retention(i64::MIN);
             return Ok(Vec::new());
         }
@@ -244,7 +246,7 @@ impl Partition {
                 break;
             }
             if segment.end_offset() <= self.ends.start.get() {
-                // The log on the disk begins after it already.
+                // The log on the disk begins after this segment already.
             } else if self.is_over_total(segment, (kept_bytes, now_ms), expired.remote_ms).await {
                 (expired.start, expired.remote_ms) = (segment.end_offset(), None);
             } else if self.is_over_local(segment, (kept_bytes, now_ms), is_disk_full).await {
@@ -302,7 +304,7 @@ impl Partition {
         if self.config().retention_queues.is_empty() { i64::MAX } else { self.upkeep.held_from.get() }
     }
 
-    /// The queues of [`retention_queues`](crate::PartitionConfig::retention_queues) have durably done all
+    /// The queues of [`retention_queues`](crate::PartitionConfig::retention_queues) have durably finished all
     /// records before this offset, so retention may remove those. A new role or new settings set it back to
     /// 0.
     pub fn hold_from(&self, offset: i64) {
@@ -359,7 +361,7 @@ impl Partition {
         self.expiry(segment, keep_ms).await.is_ok_and(|expiry| expiry < now_ms)
     }
 
-    /// The time after which a segment may go; [`NEVER`] while it must stay.
+    /// The time after which a segment may be removed; [`NEVER`] while it must stay.
     async fn expiry(&self, segment: &Segment, keep_ms: Option<i64>) -> Result<i64, SegmentError> {
         let Some(keep_ms) = keep_ms.filter(|_| self.retains_by_itself()) else { return Ok(NEVER) };
 
@@ -392,7 +394,7 @@ impl Partition {
         }
         let oldest = self.segments().into_iter().find(|segment| segment.end_offset() > segment.base_offset());
         if let Some(oldest) = oldest {
-            // If the file cannot be read now, it is checked again. A damaged segment stays.
+            // If the file cannot be read now, it is checked again. A corrupt segment stays.
             let expiry = self.expiry(&oldest, self.keep_ms()).await.unwrap_or(now_ms);
             next = next.min(expiry.saturating_add(1));
         }

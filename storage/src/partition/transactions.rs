@@ -15,7 +15,7 @@ use ringlog_reactor::marks::mutant;
 /// An aborted transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// Its producer.
+    /// The transaction's producer.
     pub producer: i64,
     /// The offset of its first record.
     pub first_offset: i64,
@@ -26,7 +26,7 @@ pub struct AbortedTransaction {
 }
 
 impl AbortedTransaction {
-    /// Whether a batch belongs to it.
+    /// Whether a batch belongs to this transaction.
     pub fn has(&self, header: &BatchHeader) -> bool {
         header.is_transactional()
             && self.producer == header.producer_id
@@ -38,7 +38,7 @@ impl AbortedTransaction {
 /// A transaction whose marker a cut may remove from the log, or is not in a checkpoint yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EndedTransaction {
-    /// Its producer.
+    /// The transaction's producer.
     pub producer: i64,
     /// The offset of its first record.
     pub first_offset: i64,
@@ -100,7 +100,7 @@ impl Transactions {
         self.open.is_empty() && self.ended.is_empty() && self.aborted.is_empty()
     }
 
-    /// Whether all their records and markers are before `offset`.
+    /// Whether all records and markers of the transactions are before `offset`.
     pub fn is_before(&self, offset: i64) -> bool {
         self.open.values().all(|first| *first < offset)
             && self.ended.back().is_none_or(|ended| ended.marker < offset)
@@ -113,7 +113,7 @@ impl Transactions {
     }
 
     /// Asserts that no cut has left a transaction or a marker at the offset of an appended batch or after it.
-    /// [`note`](Self::note) cannot do so, because recovery also calls it for damaged segments.
+    /// [`note`](Self::note) cannot do so, because recovery also calls it for corrupt segments.
     pub(crate) fn check_append(&self, header: &BatchHeader) {
         let is_in_log = |offset: i64| offset < header.base_offset;
         assert!(self.ended.back().is_none_or(|last| is_in_log(last.marker)), "a known marker is in the log");

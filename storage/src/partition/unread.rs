@@ -16,7 +16,8 @@ impl Partition {
         self.records_end_from(self.local_start()).await
     }
 
-    /// As [`Partition::local_records_end`], and asks the object store if that answers soon.
+    /// As [`Partition::local_records_end`], but also reads from the object store, if the store answers in
+    /// time.
     #[boxed]
     pub async fn records_end(&self) -> i64 {
         let local_end = self.local_records_end().await;

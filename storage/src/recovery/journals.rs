@@ -25,7 +25,7 @@ use crate::limits::{BLOCK_BYTES, CHUNK_BYTES, MAX_JOURNAL_FILE_BYTES, SCAN_READ_
 /// All journals of the previous generation.
 pub(crate) struct Journals {
     pub(crate) journals: Vec<OldJournal>,
-    /// Both copies of a checkpoint are damaged, so the partitions that it named are not known.
+    /// Both copies of a checkpoint are corrupt, so the partitions that it named are not known.
     pub(super) checkpoint_lost: bool,
     /// When the last checkpoint was written, by the wall clock.
     pub(super) last_written_ms: Option<i64>,
@@ -185,7 +185,7 @@ impl OldJournal {
         }
     }
 
-    /// Reports damage after which the last frames are not known.
+    /// Reports corruption after which the last frames are not known.
     fn cut(&mut self, path: PathBuf, offset: u64, reason: String, summary: &mut RecoverySummary) {
         Journals::note(summary, Damage { path, offset, partition: None, reason });
         self.is_cut = true;
@@ -271,7 +271,7 @@ impl OldJournal {
     }
 }
 
-/// The file's length in its own header. A file with a damaged header is read anyway, because each frame can
+/// The file's length in its own header. A file with a corrupt header is read anyway, because each frame can
 /// be checked without it.
 fn header_of(
     path: &Path,

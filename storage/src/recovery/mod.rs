@@ -5,11 +5,11 @@
 //!   synced. Data after that part was never acknowledged, or is also in the journal. So it is overwritten,
 //!   and unknown segments are put aside.
 //! - The part of a segment that only segment commit records cover is read once, like the frames of the
-//!   journal. If it was changed, that is damage.
+//!   journal. If it was changed, that is corruption.
 //! - An incomplete frame ends the journal if there is no later frame: it was never acknowledged. If there is
-//!   a later frame, the incomplete one had been durable, so this is damage.
-//! - Damage is reported, and quarantines all partitions that may be incomplete. Nothing of these is written,
-//!   moved or deleted.
+//!   a later frame, the incomplete one had been durable, so this is corruption.
+//! - Corruption is reported, and quarantines all partitions that may be incomplete. Nothing of these is
+//!   written, moved or deleted.
 //! - Recovering twice has the same result as recovering once. The needed files of the old generation are only
 //!   read, and the new checkpoint is written last.
 //! - On a full disk, `resume` leaves the entries in the old journals.
@@ -55,15 +55,15 @@ pub(crate) use survey::{Survey, survey};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Way {
-    /// They are moved into segments, and a new generation begins.
+    /// The entries are moved into segments, and a new generation begins.
     InFreeSpace,
-    /// They stay where they are, and the previous generation goes on. The node must have as many shards as it
-    /// had. [`StoreConfig::generation`] is only the leader epoch, and its folder is not needed.
+    /// The entries stay where they are, and the previous generation goes on. The node must have as many
+    /// shards as it had. [`StoreConfig::generation`] is only the leader epoch, and its folder is not needed.
     InOldJournals,
     /// A new generation begins, with the space of reserves and of journal files: see [`recover`].
     AtAnyCost,
     /// Instead of the first way, if the node has as many shards as it had. A journal then has only partitions
-    /// of its own shard, so no other one is read unless this shard finds damage.
+    /// of its own shard, so no other one is read unless this shard finds corruption.
     FromOwnJournal,
 }
 
@@ -143,7 +143,7 @@ async fn recover_once(
     }
     if states.values().any(|state| state.is_cut) {
         // A cut record may not be on stable storage yet, if its process was killed before the sync. But it
-        // must be before the files are changed.
+        // must be there before the files are changed.
         journals.sync().await?;
     }
     for state in states.values().filter(|state| state.is_whole_again) {

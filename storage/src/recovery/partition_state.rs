@@ -42,15 +42,15 @@ pub(crate) struct PartitionState {
     pub(crate) point: PartitionPoint,
     /// How far its segments are synced, by the checkpoint alone.
     checkpointed: PartitionPoint,
-    /// No readable checkpoint names it, and one checkpoint is lost.
+    /// No readable checkpoint names the partition, and one checkpoint is lost.
     is_lost: bool,
-    /// The index of the journal whose checkpoint names it.
+    /// The index of the journal whose checkpoint names the partition.
     pub(crate) journal: Option<usize>,
-    /// The reason for its quarantine, if there is damage.
+    /// The reason for its quarantine, if there is corruption.
     pub(crate) damage: Option<String>,
-    /// An earlier start has quarantined it.
+    /// An earlier start has quarantined the partition.
     pub(super) was_quarantined: bool,
-    /// That quarantine ends now.
+    /// The quarantine of an earlier start ends now.
     pub(super) is_whole_again: bool,
     pub(crate) dir: PathBuf,
     /// All segments in the folder, sorted.
@@ -62,7 +62,7 @@ pub(crate) struct PartitionState {
     aside: Vec<PathBuf>,
     /// The base offsets of all index files.
     indexed: Vec<i64>,
-    /// Folders of it that were put aside, now or at an earlier start.
+    /// Folders of the partition that were put aside, now or at an earlier start.
     aside_dirs: Vec<PathBuf>,
     /// The journal was closed by an orderly shutdown, so the checkpoint is complete.
     orderly: bool,
@@ -78,7 +78,7 @@ pub(super) struct FoundSegment {
     /// The bytes of its whole blocks. An incomplete last block counts as missing.
     pub(super) bytes: u64,
     pub(super) kind: Kind,
-    /// It was removed before, but a crash has brought it back.
+    /// The segment was removed before, but a crash has brought it back.
     is_removed: bool,
 }
 
@@ -282,7 +282,7 @@ fn known_points(journals: &Journals) -> BTreeMap<PartitionId, (usize, &Partition
 }
 
 impl PartitionState {
-    /// Reports damage, and quarantines the partition.
+    /// Reports corruption, and quarantines the partition.
     pub(crate) fn damaged(
         &mut self,
         path: PathBuf,
@@ -509,9 +509,9 @@ impl PartitionState {
     }
 }
 
-/// Renames unknown segments of partitions without damage. They can contain anything, but their acknowledged
-/// entries are also in the journal. Returns all files that are put aside; they are removed when the new
-/// generation is active.
+/// Renames unknown segments of partitions without corruption. They can contain anything, but their
+/// acknowledged entries are also in the journal. Returns all files that are put aside; they are removed when
+/// the new generation is active.
 pub(crate) async fn put_aside(states: &PartitionStates) -> Result<Vec<PathBuf>, RecoveryError> {
     let mut aside = Vec::new();
     let may_change = |state: &&PartitionState| !state.is_quarantined();

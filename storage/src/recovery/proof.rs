@@ -59,7 +59,7 @@ impl PartitionState {
             if check_kind(found.kind).is_err() || segment.file().await.is_err() {
                 continue;
             }
-            // Damage ends the log.
+            // Corruption ends the log.
             let _ = segment.walk_on(BLOCK, base_offset, &mut see).await;
             let Some(end) = end.filter(|end| end.next_offset >= self.point.next_offset) else { continue };
             let bytes = round_up_position(end.position);

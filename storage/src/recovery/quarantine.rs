@@ -59,8 +59,8 @@ impl PartitionState {
     }
 }
 
-/// Ends the quarantine of partitions that may be whole, until a check finds damage. Call it when the journals
-/// were verified, and before the segments are.
+/// Ends the quarantine of partitions that may be whole, until a check finds corruption. Call it when the
+/// journals were verified, and before the segments are.
 pub(super) async fn examine(
     config: &StoreConfig,
     journals: &Journals,
@@ -69,7 +69,7 @@ pub(super) async fn examine(
     for state in states.values_mut() {
         // A reset in the journal may have ended the quarantine already.
         state.was_quarantined = state.point.quarantined;
-        // The damage up to here is that of the journals.
+        // The corruption up to here is that of the journals.
         state.point.lacks_end |= state.damage.is_some();
     }
     if !states.values().any(PartitionState::may_be_whole) {

@@ -17,7 +17,7 @@ pub struct Recovered {
     pub(crate) partitions: BTreeMap<PartitionId, Rc<Partition>>,
     pub(crate) shared: Shared,
     pub(crate) journal_damaged: bool,
-    /// Segment files that were put aside, of partitions without damage.
+    /// Segment files that were put aside, of partitions without corruption.
     pub(crate) unsynced: Vec<PathBuf>,
     /// The old journal, if the shard goes on with it. Otherwise all entries are in segments.
     pub(crate) resumed: Option<ResumedJournal>,
@@ -79,7 +79,7 @@ impl Recovered {
         self.journal_damaged = true;
     }
 
-    /// Adds the quarantined partitions to the summary, and logs all damage, at every start.
+    /// Adds the quarantined partitions to the summary, and logs all corruption, at every start.
     pub(super) fn report_damage(&self, summary: &mut RecoverySummary) {
         let shard = self.config.shard;
         summary.damage.iter().for_each(|damage| tracing::error!(shard, %damage, "damage found"));

@@ -94,8 +94,8 @@ pub(super) async fn resume(
     Ok((recovered, summary))
 }
 
-/// The journal files with their lengths, by their numbers. While a journal has no needed frames, an
-/// operator or a crash may have removed some, and the next recovery would take such a gap for damage.
+/// The journal files with their lengths, by their numbers. While a journal has no needed frames, an operator
+/// or a crash may have removed some, and the next recovery would take such a gap for corruption.
 async fn number_files(dir: &Path) -> Result<Vec<(PathBuf, u64)>, RecoveryError> {
     let entries = list(dir).await?.into_iter();
     let numbered =
@@ -160,7 +160,8 @@ async fn frame_bytes(journal: &OldJournal, frame: &FrameAt) -> Result<u64, Recov
     }
 }
 
-/// Replaces the checkpoint, with the reserve. `has_news`: it must not stay as it is.
+/// Replaces the checkpoint, with the reserve. `has_news`: the old checkpoint must not stay, even on a full
+/// disk.
 async fn write_checkpoint(
     old: &OldJournal,
     journal: JournalIdentity,

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::types::PartitionId;
 
-/// Damage in a file.
+/// Corruption in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damage {
     /// The file.
@@ -40,13 +40,13 @@ pub struct RecoverySummary {
     /// Bytes of incomplete frames at the ends of the journals that were read. They were never acknowledged,
     /// and are cut off.
     pub torn_tail_bytes: u64,
-    /// All damage.
+    /// All corruption that was found.
     pub damage: Vec<Damage>,
-    /// Damaged copies of files whose other copy is valid. Nothing is lost, and they are written again.
+    /// Corrupt copies of files whose other copy is valid. Nothing is lost, and they are written again.
     pub spare_copies: Vec<Damage>,
     /// Partitions that accept no appends.
     pub quarantined: Vec<PartitionId>,
-    /// A journal or checkpoint is damaged, or a journal has records of a quarantined partition. So the folder
+    /// A journal or checkpoint is corrupt, or a journal has records of a quarantined partition. So the folder
     /// of the old generation must be kept ([`Recovered::keep_journals`](crate::Recovered::keep_journals),
     /// [`keep_damaged_generation`](crate::keep_damaged_generation)).
     pub journal_damaged: bool,

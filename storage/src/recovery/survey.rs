@@ -9,15 +9,15 @@ use crate::config::{PartitionSpec, StoreConfig};
 use crate::error::RecoveryError;
 use crate::partition::Shared;
 
-/// The state of the data folder, with all damage.
+/// The state of the data directory, with all corruption.
 pub(crate) struct Survey {
     pub(crate) journals: Journals,
     pub(crate) states: PartitionStates,
     pub(crate) plan: Plan,
 }
 
-/// Reads all journals, and looks at the partitions. Damage is added to `summary`. With `thorough`, it also
-/// reads folders that are empty according to the checkpoint.
+/// Reads all journals, and looks at the partitions. Corruption is added to `summary`. With `thorough`, it
+/// also reads folders that are empty according to the checkpoint.
 pub(crate) async fn survey(
     config: &StoreConfig,
     partitions: Vec<PartitionSpec>,
@@ -29,7 +29,7 @@ pub(crate) async fn survey(
     survey_of(journals, config, partitions, shared, summary, thorough).await
 }
 
-/// A [`survey`] with only this shard's journal, if that shows no damage.
+/// A [`survey`] with only this shard's journal, if that shows no corruption.
 ///
 /// The end of a quarantine also depends on frames of earlier generations, which may have had other numbers of
 /// shards. So they can be in the files of any journal.

@@ -47,8 +47,8 @@ impl Tracked {
 struct Verifier<'a> {
     states: &'a mut PartitionStates,
     tracked: BTreeMap<PartitionId, Tracked>,
-    /// The first damage of each partition in the current journal. A later cut removes it, because everything
-    /// that was kept is in segments.
+    /// The first corruption of each partition in the current journal. A later cut removes it, because
+    /// everything that was kept is in segments.
     wrong: BTreeMap<PartitionId, Wrong>,
     followed_cuts: BTreeMap<PartitionId, Vec<FollowedCut>>,
     foreign: BTreeSet<PartitionId>,
@@ -61,13 +61,13 @@ struct Wrong {
     reason: String,
 }
 
-/// Verifies all journals, and records damage in the states of the partitions.
+/// Verifies all journals, and records corruption in the states of the partitions.
 pub(super) async fn verify(
     journals: &Journals,
     states: &mut PartitionStates,
     summary: &mut RecoverySummary,
 ) -> Result<Plan, RecoveryError> {
-    // This includes the partitions of other shards, because every shard must find the same damage.
+    // This includes the partitions of other shards, because every shard must find the same corruption.
     let known = journals.journals.iter().flat_map(|journal| &journal.checkpoint.partitions);
     let own = states.values().map(|state| &state.point);
     let mut tracked: BTreeMap<_, _> =
@@ -191,7 +191,7 @@ impl Verifier<'_> {
         }
     }
 
-    /// Reports a damaged batch that quarantines no partition of this shard. It is also in a segment, or
+    /// Reports a corrupt batch that quarantines no partition of this shard. It is also in a segment, or
     /// belongs to a deleted topic or another shard.
     fn report_damaged_batch(&mut self, journal: &OldJournal, frame: &FrameAt, at: usize, entry: &Entry) {
         let path = journal.files[frame.file].clone();
@@ -237,12 +237,12 @@ impl Verifier<'_> {
     }
 
     fn damaged(&mut self, id: PartitionId, journal: &OldJournal, frame: &FrameAt, at: u64, reason: String) {
-        // Only the first damage of a partition is reported, because the others can follow from it.
+        // Only the first corruption of a partition is reported, because the others can follow from it.
         let path = journal.files[frame.file].clone();
         self.wrong.entry(id).or_insert(Wrong { path, offset: frame.offset + at, reason });
     }
 
-    /// Reports the damage of partitions in a journal, and quarantines them.
+    /// Reports the corruption of partitions in a journal, and quarantines them.
     fn report_damage(&mut self) {
         for (id, Wrong { path, offset, reason }) in std::mem::take(&mut self.wrong) {
             self.summary.journal_damaged = true;

@@ -1,4 +1,4 @@
-//! How old things are, although the wall clock can jump.
+//! Measures the age of records and files, although the wall clock can jump.
 //!
 //! Records and files have times of the wall clock. If that is eight days ahead for ten seconds, everything
 //! seems old enough to be removed. So ages are measured on the *age clock*. It begins with the time of the
@@ -18,7 +18,7 @@ use ringlog_reactor::{now, wall_clock_ms};
 /// A smaller difference between the two clocks is no jump: it is corrected at once. It comes from a slow
 /// clock, or from a process that was stopped for a moment.
 const JUMP_MS: i64 = 60_000;
-/// After this time, a wall clock that has jumped counts.
+/// After this time, the new time of a wall clock that has jumped is accepted.
 const DOUBTED_FOR_MS: i64 = 60 * 60 * 1000;
 /// The number of stretches between two jumps that are remembered.
 const MOST_STRETCHES: usize = 16;
@@ -78,7 +78,7 @@ struct Clocks {
     wall_ms: i64,
     monotonic_ms: i64,
     age_ms: i64,
-    /// The last one is the present one.
+    /// The last stretch is the current one.
     stretches: VecDeque<Stretch>,
     /// How far the wall clock counts as ahead for times from before this process.
     ahead_ms: i64,
@@ -133,7 +133,7 @@ impl Clocks {
 
     fn convert(&self, wall_ms: i64) -> i64 {
         let noted = self.stretches.iter().rev().find(|stretch| {
-            // Some are noted with the time of the last look.
+            // Some events are noted with the time of the last clock reading.
             (stretch.from_ms..=stretch.until_ms.saturating_add(JUMP_MS)).contains(&wall_ms)
         });
         wall_ms.saturating_sub(noted.map_or(self.ahead_ms, |stretch| stretch.ahead_ms))
@@ -220,7 +220,7 @@ mod tests {
     fn a_slow_clock_is_followed() {
         let mut clocks = Clocks::new(NOW, 0);
         for minute in 1..=10_000 {
-            // It loses a second in each minute.
+            // The wall clock loses a second in each minute.
             clocks.look(NOW + minute * 59_000, minute * 60_000);
         }
         assert_eq!((clocks.changes, clocks.doubted_until), (0, None));

@@ -1,4 +1,4 @@
-//! Deletes the first records of partitions, as a client wants it.
+//! Deletes the first records of partitions, on a client's request.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

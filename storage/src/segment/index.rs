@@ -16,8 +16,8 @@ use crate::stats::count;
 enum Source<'a> {
     /// The index file, and the segment for the rest.
     File,
-    /// Only the segment. If there is damage, the entries of an old index help to continue after it. They are
-    /// used only if the segment has a valid entry there.
+    /// Only the segment. If there is corruption, the entries of an old index help to continue after it. They
+    /// are used only if the segment has a valid entry there.
     Segment { hints: &'a [IndexEntry] },
 }
 
@@ -99,8 +99,9 @@ impl Segment {
         let front = loaded.unwrap_or_else(|| Index::empty(self.base_offset));
         let mut front = self.scan(front, position, hints).await?;
         if front.next_offset < offset {
-            // Damage ended the scan. The batches after it could have any timestamp, so the largest one is
-            // used: retention keeps the segment, and a search by time reads up to the damage and reports it.
+            // Corruption ended the scan. The batches after it could have any timestamp, so the largest one is
+            // used: retention keeps the segment, and a search by time reads up to the corruption and reports
+            // it.
             front.max_timestamp = UNKNOWN_TIME;
         }
         if self.index.borrow().from_position == position {
@@ -123,11 +124,11 @@ impl Segment {
         fits.then_some(index)
     }
 
-    /// Extends `index` up to `until`. Damage ends the scan, unless a hint names a position after it.
+    /// Extends `index` up to `until`. Corruption ends the scan, unless a hint names a position after it.
     async fn scan(&self, mut index: Index, until: u64, hints: &[IndexEntry]) -> Result<Index, SegmentError> {
         let mut cursor = Cursor { position: index.covered_bytes, expected: None };
         let mut len = SCAN_READ_BYTES;
-        // At the end of an index file, and after damage, it is not certain that an entry begins.
+        // At the end of an index file, and after corruption, it is not certain that an entry begins.
         let mut must_be_found = index.covered_bytes > FIRST_ENTRY;
         while cursor.position < until {
             let (bytes, from) = self.read_blocks(cursor.position, len).await?;

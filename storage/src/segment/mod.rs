@@ -69,7 +69,7 @@ impl SegmentContext {
 #[derive(Debug)]
 pub(crate) enum SegmentError {
     Io(io::Error),
-    /// The file is damaged.
+    /// The file is corrupt.
     Damaged(String),
 }
 
@@ -92,11 +92,11 @@ pub(crate) struct Segment {
     sealed: Cell<bool>,
     /// The allocated length of the file, as far as this start knows.
     allocated: Cell<u64>,
-    /// When its first records arrived, in Unix milliseconds, if it is known.
+    /// When the segment's first records arrived, in Unix milliseconds, if it is known.
     begun_ms: Cell<Option<i64>>,
-    /// When it was last written, in Unix milliseconds, if it is known.
+    /// When the segment was last written, in Unix milliseconds, if it is known.
     last_write_ms: Cell<Option<i64>>,
-    /// An earlier start has written it while the clock was not set.
+    /// An earlier start has written the segment while the clock was not set.
     is_undated: Cell<bool>,
     index: RefCell<PartialIndex>,
     /// The last opened file. It may be closed already.
@@ -155,7 +155,7 @@ impl Segment {
         self.written.get()
     }
 
-    /// Whether there are records in it. Retention creates empty segments.
+    /// Whether the segment has records. Retention creates empty segments.
     pub(crate) fn holds_records(&self) -> bool {
         self.end_offset() > self.base_offset()
     }
@@ -164,7 +164,7 @@ impl Segment {
         self.end_offset.get()
     }
 
-    /// When its first records arrived, in Unix milliseconds. It is known after a call of
+    /// When the segment's first records arrived, in Unix milliseconds. It is known after a call of
     /// [`last_write_ms`](Segment::last_write_ms).
     pub(crate) fn begun_ms(&self) -> Option<i64> {
         self.begun_ms.get()
@@ -175,19 +175,19 @@ impl Segment {
         self.begun_ms.set(Some(ms));
     }
 
-    /// When it was last written, in Unix milliseconds. For a segment of an earlier start, this is read from
-    /// the file system, together with the time of its first records.
+    /// When the segment was last written, in Unix milliseconds. For a segment of an earlier start, this is
+    /// read from the file system, together with the time of its first records.
     pub(crate) async fn last_write_ms(&self) -> io::Result<i64> {
         if let (Some(ms), Some(_)) = (self.last_write_ms.get(), self.begun_ms.get()) {
             return Ok(ms);
         }
         let mut times = fs::times(self.path()).await?;
         if times.modified_ms < CLOCK_IS_SET_MS && self.last_write_ms.get().is_none() {
-            // Its age is not known, so it counts from now.
+            // The segment's age is not known, so it counts from now.
             (times.modified_ms, times.made_ms) = (wall_clock_ms(), wall_clock_ms());
             self.is_undated.set(true);
         }
-        // It may have been written during the await.
+        // The segment may have been written during the await.
         let written = self.last_write_ms.get().unwrap_or(times.modified_ms);
         self.last_write_ms.set(Some(written));
         self.begun_ms.set(self.begun_ms.get().or(Some(times.made_ms)));

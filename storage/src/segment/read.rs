@@ -52,7 +52,7 @@ pub(super) const UNSOUND_BODY: &str = "the batch's checksum does not match";
 
 impl Segment {
     /// Reads from `start` to the batch that holds `offset`, and as many batches after it as a read of
-    /// `read_bytes` returns. Damage after that batch is reported by a later read.
+    /// `read_bytes` returns. Corruption after that batch is reported by a later read.
     pub(crate) async fn read_run(
         &self,
         start: SearchStart,
@@ -95,7 +95,7 @@ impl Segment {
     pub(super) async fn read_blocks(&self, position: u64, len: usize) -> Result<(Bytes, u64), SegmentError> {
         let from = position - position % BLOCK;
         let written = self.written();
-        // Damage of the complete file is reported first.
+        // Corruption of the complete file is reported first.
         let file = self.file().await?;
         if position >= written {
             return Err(SegmentError::Damaged("the segment ends before the offset".to_owned()));
@@ -191,7 +191,7 @@ impl Segment {
         if base < self.base_offset || cursor.expected.is_some_and(|expected| base != expected) {
             return Some(format!("an entry at offset {base} is out of order"));
         }
-        // It may be an old entry from before the last start that was never acknowledged.
+        // The entry may be an old entry from before the last start that was never acknowledged.
         (base >= self.end_offset()).then(|| format!("an entry at offset {base} is after the segment's end"))
     }
 }

@@ -38,7 +38,7 @@ pub(crate) enum WalkError {
 }
 
 impl WalkedEntry {
-    /// The damage of the batch, if its CRC does not match.
+    /// The corruption of the batch, if its CRC does not match.
     pub(crate) fn damage(&self) -> Option<WalkError> {
         let (position, offset) = (self.position, self.header.base_offset);
         (!self.sound).then(|| WalkError::Damaged { position, offset, reason: UNSOUND_BODY.to_owned() })
@@ -47,14 +47,14 @@ impl WalkedEntry {
 
 impl Segment {
     /// Calls `see` for every entry from `position` on, where the entry at `offset` begins. Returns the
-    /// position after the last one. A batch with a damaged body does not end the walk.
+    /// position after the last one. A batch with a corrupt body does not end the walk.
     pub(crate) async fn walk(
         &self,
         position: u64,
         offset: i64,
         see: &mut dyn FnMut(&WalkedEntry),
     ) -> Result<u64, WalkError> {
-        // A damaged header is reported at position 0.
+        // A corrupt header is reported at position 0.
         self.file().await.map_err(|error| walk_error(error, 0, offset))?;
         let mut cursor = Cursor { position, expected: Some(offset) };
         let mut len = COLD_READ_BYTES;

@@ -32,7 +32,7 @@ impl Recovered {
     pub async fn activate(mut self) -> Result<Store, StoreError> {
         let is_new = self.config.previous.is_none_or(|previous| previous.generation < self.config.generation);
         assert!(is_new, "only the journals of an earlier generation are reused");
-        // All their acknowledged entries were in the journal, and are in other segments now.
+        // All acknowledged entries of these files were in the journal, and are in other segments now.
         partition_folders::remove_aside(&self.shared.descriptors, &self.unsynced).await;
         let resumed = self.resumed.take();
         let recycled = if resumed.is_none() { self.recycle().await? } else { Vec::new() };

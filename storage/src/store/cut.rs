@@ -62,11 +62,11 @@ impl Store {
     }
 
     /// Empties the log of a follower, and lets it begin at offset `at`. This is needed when the log ends
-    /// before the leader's log begins. It also ends the quarantine of a damaged log. And it is needed before
+    /// before the leader's log begins. It also ends the quarantine of a corrupt log. And it is needed before
     /// the first append if this node had the same partition before: the journal may still have entries with
     /// its id, and some files may be left.
     ///
-    /// The files of a damaged partition are kept next to its folder, as `<partition>.damaged-<n>`.
+    /// The files of a corrupt partition are kept next to its folder, as `<partition>.damaged-<n>`.
     ///
     /// # Errors
     /// As [`Store::cut`].

@@ -12,7 +12,7 @@ use crate::error::{AppendError, StoreFailure};
 /// Whether a store accepts appends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Health {
-    /// It accepts appends.
+    /// The store accepts appends.
     Ok,
     /// The disk is full. The store checks for space every second.
     DiskFull,

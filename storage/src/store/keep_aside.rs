@@ -40,7 +40,7 @@ pub struct KeptAside {
     pub end_offset: i64,
     /// The number of its records, without the markers of transactions.
     pub records: u64,
-    /// Its length.
+    /// The side file's length.
     pub bytes: u64,
 }
 

@@ -154,7 +154,7 @@ impl Store {
             return self.append_checked(partition, &memory[ENVELOPE_BYTES..], header);
         }
         self.inner.append_direct_owned(partition, memory, header)?;
-        // A batch of this size is no marker, so its header is enough.
+        // A batch of this size is not a transaction marker, so its header is enough.
         partition.note_transaction(header, &[]);
         Ok(self.appended(partition, header, bytes, None))
     }
@@ -175,7 +175,8 @@ impl Store {
     /// compare their logs by the epochs. All else is as in [`Store::append_replica`].
     ///
     /// # Errors
-    /// [`AppendError::Gap`] if the batch's base offset is not the log end, and those of [`Store::append`].
+    /// [`AppendError::Gap`] if the batch's base offset is not the log end, and the errors of
+    /// [`Store::append`].
     pub fn append_imported(&self, partition: &Rc<Partition>, batch: &[u8]) -> Result<Appended, AppendError> {
         let (mut header, leader_epoch) = (self.check_whole(partition, batch)?, partition.epoch_to_append()?);
         if header.base_offset != partition.log_end() {
@@ -192,7 +193,7 @@ impl Store {
         header: &BatchHeader,
     ) -> Result<Appended, AppendError> {
         if batch.len() > self.inner.committer.journal.borrow().max_batch_bytes() {
-            // The journal of the first log may accept longer batches.
+            // The journal of the log that the batch comes from may accept longer batches.
             self.inner.append_direct_copy(partition, batch, header)?;
             partition.note_transaction(header, batch);
             return Ok(self.appended(partition, header, batch.len(), None));
@@ -456,9 +457,8 @@ impl Store {
         }
     }
 
-    /// How old something is that was noted at this time of the wall clock, in milliseconds. A jump of that
-    /// clock makes nothing older for an hour, and what was noted while it was wrong is as old as it really
-    /// is.
+    /// The age, in milliseconds, of an event at the wall clock time `noted_ms`. A jump of the wall clock
+    /// increases no age for an hour. An event that was noted while the clock was wrong keeps its true age.
     pub fn age_ms(&self, noted_ms: i64) -> i64 {
         let clock = self.inner.shared.agenda.clock();
         clock.now_ms().saturating_sub(clock.convert(noted_ms))

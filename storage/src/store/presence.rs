@@ -1,5 +1,5 @@
-//! Notices that the data directory is gone. Writes to its open files go on to succeed, but the next start
-//! would not find them.
+//! Notices that the data directory is gone. Writes to its open files still succeed, but the next start would
+//! not find them.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ impl Store {
     /// The storage has failed then.
     pub async fn directory_gone(&self) {
         let topics = layout::topics_dir(&self.inner.config.data_dir);
-        // The directory of the topics comes with the first of them.
+        // The directory of the topics is created with the first topic.
         let mut watched = [(&self.inner.dir, true), (&topics, false)];
         loop {
             for (path, was_there) in &mut watched {
