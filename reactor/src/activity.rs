@@ -5,11 +5,11 @@ use std::time::Duration;
 /// The counters of a core.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Activity {
-    /// The time that it has not spent waiting for work. In a simulation, work takes no time.
+    /// The time that the core has not spent waiting for work. In a simulation, work takes no time.
     pub busy: Duration,
     /// Operations started.
     pub submissions: u64,
-    /// How often it has run out of work.
+    /// How often the core has run out of work.
     pub waits: u64,
     /// How often the kernel had more completions than fit into the ring.
     pub overflows: u64,

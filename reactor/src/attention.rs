@@ -1,4 +1,4 @@
-//! A clock that stands still while its core does not run.
+//! A clock that stops while its core does not run.
 //!
 //! A core that was stopped, or had no CPU, has not read its sockets and its completions. If it counted that
 //! time, it would blame other nodes and its disk for its own pause.
@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::clock::{Instant, now};
 use crate::marks::reached;
 
-/// So many pauses are remembered. Earlier ones count as time in which the core has run.
+/// The number of pauses that are remembered. Earlier pauses count as time in which the core has run.
 const MAX_PAUSES: usize = 64;
 
 /// Measures the time in which a core has run. Its owner reads it regularly: a long gap between two readings
@@ -27,7 +27,7 @@ pub struct Attention {
 }
 
 impl Attention {
-    /// A clock that is read at least so often while its core runs.
+    /// Creates a clock. Its owner must read it at least once in `read_every` while its core runs.
     pub fn new(read_every: Duration) -> Attention {
         let (began, paused, pauses) = (now(), Cell::default(), RefCell::default());
         Attention { read_every, began, read_at: Cell::new(began), paused, pauses }

@@ -13,7 +13,7 @@ pub enum Backend {
 }
 
 impl Backend {
-    /// The one that the variable `RINGLOG_IO` names, if it names one.
+    /// The backend that the variable `RINGLOG_IO` names, if it names one.
     pub fn from_environment() -> Option<Backend> {
         std::env::var("RINGLOG_IO").ok()?.parse().ok()
     }

@@ -1,4 +1,4 @@
-//! Escapes text for a terminal. Names, settings and errors come from other programs, and must neither command
+//! Escapes text for a terminal. Names, settings and errors come from other programs, and must neither control
 //! the terminal nor hide or reorder what it shows.
 
 use std::borrow::Cow;

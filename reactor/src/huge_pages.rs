@@ -90,7 +90,8 @@ fn are_allowed() -> bool {
     fs::read_to_string("/sys/kernel/mm/transparent_hugepage/enabled").is_ok_and(|it| !it.contains("[never]"))
 }
 
-/// It fails if the range is not one mapping, or if I/O uses it now. The range then keeps its small pages.
+/// Moves a range to a huge page. The call fails if the range is not one mapping, or if I/O uses it now. The
+/// range then keeps its small pages.
 fn collapse(page: usize) {
     /// Since Linux 6.1. The crate `libc` has it only for glibc.
     const MADV_COLLAPSE: libc::c_int = 25;

@@ -14,7 +14,7 @@ use std::io;
 use std::sync::{Condvar, LockResult, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Enough for the log of a start with a thousand damaged places, and small compared to a broker's other
+/// Enough for the log of a start with a thousand corrupt places, and small compared to a broker's other
 /// memory.
 const QUEUE_BYTES: usize = 1 << 20;
 

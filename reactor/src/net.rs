@@ -46,7 +46,7 @@ pub struct Listener {
 impl Listener {
     /// Listens on `address` (`SO_REUSEADDR`). Port 0 chooses a free port.
     ///
-    /// # Errors Those of socket(2), bind(2) and listen(2).
+    /// # Errors The errors of socket(2), bind(2) and listen(2).
     pub fn bind(address: SocketAddr) -> io::Result<Listener> {
         let (descriptor, local) = core::with(|core| match core.machine() {
             Some(machine) => machine.listen(address),
@@ -67,8 +67,8 @@ impl Listener {
     /// Accepts the next connection, and returns the peer's address. Only one caller at a time. The future can
     /// be dropped at any time. Connections that failed in the queue are skipped.
     ///
-    /// # Errors Those of accept(2) that are about the listener, not about one connection. `EMFILE`, `ENFILE`,
-    /// `ENOBUFS` and `ENOMEM` last until something is released, so wait before the next call.
+    /// # Errors The errors of accept(2) that are about the listener, not about one connection. `EMFILE`,
+    /// `ENFILE`, `ENOBUFS` and `ENOMEM` last until something is released, so wait before the next call.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         loop {
             let socket = poll_fn(|cx| self.poll_accept(cx)).await?;
@@ -181,7 +181,7 @@ impl TcpStream {
     /// Connects to `address`. `TCP_NODELAY` and keep-alive are on.
     ///
     /// # Errors
-    /// Those of connect(2).
+    /// The errors of connect(2).
     pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
         let descriptor = core::with(|core| match core.machine() {
             Some(machine) => Ok(machine.socket()),
@@ -194,7 +194,7 @@ impl TcpStream {
     /// Two connected sockets for the cores of this process. Both have `peer` as the address of the other
     /// side.
     ///
-    /// # Errors Those of socketpair(2).
+    /// # Errors The errors of socketpair(2).
     pub fn pair(peer: SocketAddr) -> io::Result<[TcpStream; 2]> {
         let descriptors = core::with(|core| match core.machine() {
             Some(machine) => Ok(machine.socket_pair(peer)),
@@ -215,7 +215,7 @@ impl TcpStream {
     ///
     /// Drop the buffer soon, because all sockets of the core share the buffers.
     ///
-    /// # Errors Those of recv(2).
+    /// # Errors The errors of recv(2).
     ///
     /// # Panics If another call for the same socket is in progress.
     pub async fn recv(&self) -> io::Result<Option<RecvBuf>> {
@@ -266,7 +266,7 @@ impl TcpStream {
     ///
     /// If the future is dropped before it is ready, bytes are lost, and the connection must be closed.
     ///
-    /// # Errors Those of recv(2), and `InvalidInput` if `buf` has too little free capacity.
+    /// # Errors The errors of recv(2), and `InvalidInput` if `buf` has too little free capacity.
     ///
     /// # Panics If another receive for the same socket is in progress.
     pub async fn recv_into(&self, mut buf: BytesMut, len: usize) -> io::Result<BytesMut> {
@@ -321,7 +321,7 @@ impl TcpStream {
     /// receive is left running, so the socket can move to another core. If the future is dropped before it is
     /// ready, arriving bytes may be lost.
     ///
-    /// # Errors Those of recv(2).
+    /// # Errors The errors of recv(2).
     ///
     /// # Panics If another receive is in progress, or if [`recv`](TcpStream::recv) was used after the last
     /// [`recv_into`](TcpStream::recv_into): see [`is_armed`](TcpStream::is_armed).
@@ -346,7 +346,7 @@ impl TcpStream {
     /// If the future is dropped before it is ready, an unknown part was sent, and the connection must be
     /// closed.
     ///
-    /// # Errors Those of sendmsg(2). After an error an unknown part was sent.
+    /// # Errors The errors of sendmsg(2). After an error an unknown part was sent.
     ///
     /// # Panics If another send for the same socket is in progress.
     pub async fn send(&self, mut data: Vec<Bytes>) -> io::Result<()> {
@@ -437,7 +437,7 @@ impl SocketParts {
     /// Two connected sockets: one for a core, which gets `peer` as the address of the other side, and one
     /// for another thread of this process. A simulation has no such threads.
     ///
-    /// # Errors Those of socketpair(2).
+    /// # Errors The errors of socketpair(2).
     pub fn pair(peer: SocketAddr) -> io::Result<(SocketParts, UnixStream)> {
         let (own, other) = UnixStream::pair()?;
         Ok((SocketParts { rest: Bytes::new(), descriptor: Descriptor::new(own.into_raw_fd()), peer }, other))

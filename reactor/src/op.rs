@@ -64,7 +64,7 @@ pub(crate) enum Op {
 }
 
 impl Op {
-    /// Whether it has several results.
+    /// Whether the operation has several results.
     pub(crate) fn is_multishot(&self) -> bool {
         matches!(self, Op::AcceptMany { .. } | Op::ReceiveMany { .. })
     }
@@ -77,7 +77,7 @@ impl Op {
         }
     }
 
-    /// The socket that it works on.
+    /// The socket that the operation works on.
     pub(crate) fn socket(&self) -> Option<RawFd> {
         match *self {
             Op::Connect { fd, .. }
@@ -89,7 +89,7 @@ impl Op {
         }
     }
 
-    /// Whether it can be cancelled. File operations always run to their end.
+    /// Whether the operation can be cancelled. File operations always run to their end.
     pub(crate) fn is_cancellable(&self) -> bool {
         self.socket().is_some()
     }
@@ -132,9 +132,9 @@ pub(crate) struct Metadata {
 /// clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct FileTimes {
-    /// When its contents were last changed.
+    /// When the file's contents were last changed.
     pub modified_ms: i64,
-    /// When it was created. If the file system does not know, the same as `modified_ms`.
+    /// When the file was created. If the file system does not know, the same as `modified_ms`.
     pub made_ms: i64,
 }
 
@@ -291,7 +291,7 @@ pub(crate) struct Ticket {
 #[derive(Debug)]
 pub(crate) enum Event {
     Item(Item),
-    /// It has ended with this result, and must be started again for more.
+    /// The operation has ended with this result, and must be started again for more.
     Ended(i32),
 }
 

@@ -128,14 +128,14 @@ pub fn ring() -> RingReport {
 pub struct Limit {
     /// The current limit.
     pub soft: u64,
-    /// The highest limit that it may be raised to.
+    /// The highest limit that the current limit may be raised to.
     pub hard: u64,
 }
 
 /// How many bytes may be locked in memory (`RLIMIT_MEMLOCK`).
 ///
 /// # Errors
-/// Those of getrlimit(2).
+/// The errors of getrlimit(2).
 pub fn locked_memory() -> io::Result<Limit> {
     sys::limit(libc::RLIMIT_MEMLOCK).map(|(soft, hard)| Limit { soft, hard })
 }
@@ -143,7 +143,7 @@ pub fn locked_memory() -> io::Result<Limit> {
 /// How many files and sockets may be open (`RLIMIT_NOFILE`).
 ///
 /// # Errors
-/// Those of getrlimit(2).
+/// The errors of getrlimit(2).
 pub fn open_files() -> io::Result<Limit> {
     sys::limit(libc::RLIMIT_NOFILE).map(|(soft, hard)| Limit { soft, hard })
 }
@@ -151,7 +151,7 @@ pub fn open_files() -> io::Result<Limit> {
 /// Raises the soft limit of open files to the hard limit, and returns the new limits. Call it at the start of
 /// `main`.
 ///
-/// # Errors Those of setrlimit(2).
+/// # Errors The errors of setrlimit(2).
 pub fn raise_nofile() -> io::Result<Limit> {
     let limit = open_files()?;
     if limit.soft < limit.hard {
@@ -163,7 +163,7 @@ pub fn raise_nofile() -> io::Result<Limit> {
 /// Raises the soft limit of locked memory. Since Linux 6.14, the rings of all processes of a user count
 /// towards it.
 ///
-/// # Errors Those of setrlimit(2).
+/// # Errors The errors of setrlimit(2).
 pub fn raise_locked_memory() -> io::Result<Limit> {
     let limit = locked_memory()?;
     if limit.soft < limit.hard {
@@ -258,7 +258,7 @@ fn write_one_block(file: OwnedFd) -> io::Result<()> {
 
 /// The name of the file system that has `path`, or its magic number.
 ///
-/// # Errors Those of statfs(2).
+/// # Errors The errors of statfs(2).
 pub fn file_system(path: impl AsRef<Path>) -> io::Result<String> {
     let magic = sys::file_system_magic(&sys::c_path(path.as_ref())?)?;
     // The numbers are from statfs(2).
@@ -280,7 +280,7 @@ pub fn file_system(path: impl AsRef<Path>) -> io::Result<String> {
 /// The CPUs this process may run on, ascending.
 ///
 /// # Errors
-/// Those of sched_getaffinity(2).
+/// The errors of sched_getaffinity(2).
 pub fn allowed_cpus() -> io::Result<Vec<usize>> {
     affinity::allowed_cpus()
 }

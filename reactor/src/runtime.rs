@@ -34,7 +34,8 @@ pub struct CoreConfig {
     pub cpu: Option<usize>,
     /// What an idle core does.
     pub wait: WaitPolicy,
-    /// `None`: the one that `RINGLOG_IO` names; without that, io_uring if it works here, and otherwise epoll.
+    /// `None`: the backend that `RINGLOG_IO` names; without that, io_uring if it works here, and otherwise
+    /// epoll.
     pub backend: Option<Backend>,
     /// The most submissions of one system call.
     pub submission_entries: u32,
@@ -77,7 +78,7 @@ pub enum WaitPolicy {
 const POLLS_PER_TURN: usize = 256;
 /// A turn also ends after this time. Work in steps has long polls, and a heartbeat needs several turns.
 const LONGEST_TURN: Duration = Duration::from_millis(1);
-/// The clock is read after so many polls, so that short turns do not read it at all.
+/// The clock is read after this many polls, so that short turns do not read it at all.
 const POLLS_PER_READING: usize = 16;
 
 /// How often a busy core yields its CPU. A core that polls without work yields in every round. The kernel's
@@ -85,8 +86,8 @@ const POLLS_PER_READING: usize = 16;
 /// thread for them only at its next tick, after up to 4 ms. If no other thread waits, a yield costs one
 /// system call.
 const YIELD_EVERY: Duration = Duration::from_micros(100);
-/// A wait of this length has slept, so those workers have had the CPU. A yield after it would only delay what
-/// has arrived, by a whole time slice if another thread computes on this CPU.
+/// A wait of this length has slept, so the kernel's workers have had the CPU. A yield after it would only
+/// delay what has arrived, by a whole time slice if another thread computes on this CPU.
 const SLEPT_AFTER: Duration = Duration::from_micros(20);
 
 /// Makes this thread a core until `main` ends, and returns its output. Before it returns, the remaining tasks

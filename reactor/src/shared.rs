@@ -90,7 +90,7 @@ pub(crate) struct MainWaker {
 }
 
 impl MainWaker {
-    /// It starts as woken, so that the future is polled for the first time.
+    /// The waker starts as woken, so that the future is polled for the first time.
     pub(crate) fn new(shared: Arc<Shared>) -> MainWaker {
         MainWaker { woken: AtomicBool::new(true), shared }
     }

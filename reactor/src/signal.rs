@@ -26,7 +26,7 @@ impl Signal {
         std::process::exit(self.exit_code().into())
     }
 
-    /// Its name.
+    /// The signal's name.
     pub fn name(self) -> &'static str {
         match self.0 {
             libc::SIGTERM => "SIGTERM",
@@ -53,7 +53,7 @@ fn termination() -> &'static [i32] {
 /// [`wait_for_termination`] receives them. Call it first in `main`. If SIGINT or SIGHUP was ignored at the
 /// start, it stays ignored.
 ///
-/// # Errors Those of pthread_sigmask(3).
+/// # Errors The errors of pthread_sigmask(3).
 pub fn block_termination() -> io::Result<()> {
     sys::block_signals(termination()).map(drop)
 }
@@ -66,7 +66,7 @@ pub fn unblock_in(command: &mut Command) {
 /// Blocks the calling thread, which must not be a core's, until one of these signals arrives. Each call takes
 /// one signal.
 ///
-/// # Errors Those of sigwaitinfo(2).
+/// # Errors The errors of sigwaitinfo(2).
 pub fn wait_for_termination() -> io::Result<Signal> {
     sys::wait_for_signal(termination()).map(Signal)
 }

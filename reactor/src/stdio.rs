@@ -100,7 +100,7 @@ fn patiently(
 /// Blocks the thread until the reader of standard output has closed it: the other end of a pipe or socket, or
 /// a terminal. If it is a file, this never returns.
 ///
-/// # Errors Those of poll(2).
+/// # Errors The errors of poll(2).
 pub fn wait_until_output_closes() -> io::Result<()> {
     sys::wait_until_ready(OUTPUT, 0)
 }

@@ -123,7 +123,7 @@ pub(crate) fn disable_copy_on_write(file: &OwnedFd) -> io::Result<()> {
 /// does not report it.
 pub(crate) fn direct_alignment(fd: RawFd) -> io::Result<Option<(u32, u32)>> {
     let mut found = empty_statx();
-    // Without a question to the server of a network disk, which could take long.
+    // The flags avoid a request to the server of a network disk, which could take long.
     let (flags, mask) = (libc::AT_EMPTY_PATH | libc::AT_STATX_DONT_SYNC, libc::STATX_DIOALIGN);
     // SAFETY: the path is a C string and `found` a valid place for the result.
     check(unsafe { libc::statx(fd, c"".as_ptr(), flags, mask, &raw mut found) })?;
@@ -304,7 +304,7 @@ pub(crate) fn peer_addr(fd: RawFd) -> io::Result<SocketAddr> {
     address.to_socket_addr()
 }
 
-/// Ends both directions of a connection.
+/// Whether the peer has closed its sending side, or the connection has failed.
 pub(crate) fn has_peer_closed(fd: RawFd) -> bool {
     // POLLHUP and POLLERR are always reported.
     let mut asked = libc::pollfd { fd, events: libc::POLLRDHUP, revents: 0 };
@@ -312,6 +312,7 @@ pub(crate) fn has_peer_closed(fd: RawFd) -> bool {
     unsafe { libc::poll(&raw mut asked, 1, 0) > 0 }
 }
 
+/// Ends both directions of a connection.
 pub(crate) fn shutdown_socket(fd: RawFd) {
     // SAFETY: the call takes no pointers. It fails only if there is no connection left to end.
     unsafe { libc::shutdown(fd, libc::SHUT_RDWR) };

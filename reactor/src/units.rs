@@ -23,7 +23,7 @@ const SECOND: u64 = 1_000_000_000;
 /// Parses how long something waits: what [`parse_span`] accepts, up to a year.
 ///
 /// # Errors
-/// What was expected.
+/// A message that says which forms are accepted.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     match parse_span(text) {
         Some(span) if span <= LONGEST_WAIT => Ok(span),
@@ -67,7 +67,7 @@ pub fn parse_millis(text: &str) -> Option<u64> {
 /// same).
 ///
 /// # Errors
-/// What was expected.
+/// A message that says which forms are accepted.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
     let bytes = split_quantity(text.trim()).and_then(|(number, unit, rest)| {
         let shift = match unit.to_lowercase().as_str() {
@@ -97,7 +97,7 @@ fn split_quantity(text: &str) -> Option<(&str, &str, &str)> {
 
 /// A decimal number times `unit`, without the part that is smaller than one. `None` if it is too large.
 fn scaled(number: &str, unit: u128) -> Option<u128> {
-    /// The result is exact enough with these, and fits.
+    /// With this many digits after the point, the result is exact enough and does not overflow.
     const FRACTION_DIGITS: usize = 18;
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if !fraction.bytes().all(|byte| byte.is_ascii_digit()) {

@@ -96,7 +96,7 @@ impl Workers {
 
 /// Lets this thread run on all CPUs of the process, with a lower priority than the cores.
 pub fn run_in_background() {
-    // These only help the cores, so errors are ignored.
+    // These calls only help the cores, so errors are ignored.
     let _ = affinity::unpin();
     let _ = sys::lower_priority(NICE);
 }

@@ -79,7 +79,7 @@ impl Driver {
         }
     }
 
-    /// Submits, and asks the kernel for news without waiting.
+    /// Submits, and asks the kernel for completions without waiting.
     pub(crate) fn poke(&mut self) -> io::Result<()> {
         match self {
             Driver::Uring(uring) => uring.poke(),

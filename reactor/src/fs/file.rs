@@ -133,7 +133,7 @@ impl File {
     /// Opens `path`.
     ///
     /// # Errors
-    /// Those of open(2).
+    /// The errors of open(2).
     pub async fn open(path: impl AsRef<Path>, options: &OpenOptions) -> io::Result<File> {
         File::open_path(path.as_ref(), options).await
     }
@@ -161,7 +161,7 @@ impl File {
     /// On a direct file, `offset`, `len` and the position of the free capacity must be aligned to
     /// [`DIRECT_ALIGN`](crate::DIRECT_ALIGN).
     ///
-    /// # Errors Those of pread(2), and `InvalidInput` if `buf` has too little free capacity.
+    /// # Errors The errors of pread(2), and `InvalidInput` if `buf` has too little free capacity.
     pub async fn read_at(&self, mut buf: BytesMut, offset: u64, len: usize) -> io::Result<BytesMut> {
         if buf.capacity() - buf.len() < len {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "the buffer is too small for the read"));
@@ -190,7 +190,7 @@ impl File {
     /// On a direct file, the offset, the memory and the length of each merged slice must be aligned to
     /// [`DIRECT_ALIGN`](crate::DIRECT_ALIGN). Dropping the future does not stop the write.
     ///
-    /// # Errors Those of pwritev2(2). After an error any part of `data` may have been written.
+    /// # Errors The errors of pwritev2(2). After an error any part of `data` may have been written.
     pub async fn write_at(&self, data: Vec<Bytes>, mut offset: u64, sync: Sync) -> io::Result<()> {
         if self.direct && !self.descriptor.is_simulated() {
             huge_pages::note(&data);
@@ -215,8 +215,8 @@ impl File {
     /// Waits until all written data, and the metadata needed to read it, are on stable storage
     /// (fdatasync(2)). The file's entry in its folder needs [`sync_dir`](super::sync_dir).
     ///
-    /// # Errors Those of fdatasync(2). Do not repeat a failed sync, because the kernel may have dropped the
-    /// data.
+    /// # Errors The errors of fdatasync(2). Do not repeat a failed sync, because the kernel may have dropped
+    /// the data.
     pub async fn sync_data(&self) -> io::Result<()> {
         self.sync(true).await
     }
@@ -236,7 +236,7 @@ impl File {
     /// The file's length in bytes.
     ///
     /// # Errors
-    /// Those of statx(2).
+    /// The errors of statx(2).
     #[boxed]
     pub async fn len(&self) -> io::Result<u64> {
         let op = Op::Stat {
@@ -252,7 +252,7 @@ impl File {
 
     /// Reserves space for `len` bytes at `offset`, and extends the file if it is shorter (fallocate(2)).
     ///
-    /// # Errors Those of fallocate(2): `ENOSPC` on a full disk, `EOPNOTSUPP` if the file system does not
+    /// # Errors The errors of fallocate(2): `ENOSPC` on a full disk, `EOPNOTSUPP` if the file system does not
     /// support it.
     #[boxed]
     pub async fn allocate(&self, offset: u64, len: u64) -> io::Result<()> {
@@ -262,7 +262,7 @@ impl File {
     /// Sets the length in bytes (ftruncate(2)). Rings support this since Linux 6.9. Before that, another
     /// thread does it, because freeing many blocks can take tens of milliseconds.
     ///
-    /// # Errors Those of ftruncate(2).
+    /// # Errors The errors of ftruncate(2).
     #[boxed]
     pub async fn truncate(&self, len: u64) -> io::Result<()> {
         match Operation::start(Op::Truncate { file: self.held(), len }).await.0 {

@@ -27,7 +27,7 @@ async fn stat(path: &Path, follow: bool) -> io::Result<Metadata> {
 /// Creates a folder and its missing parents. Returns the created folders, the outermost first. They are not
 /// synced: see [`sync_dir`].
 ///
-/// # Errors Those of mkdir(2).
+/// # Errors The errors of mkdir(2).
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<Vec<PathBuf>> {
     create_missing(path.as_ref()).await
 }
@@ -70,7 +70,7 @@ pub async fn unmake(made: &[PathBuf]) {
 /// Removes an empty folder.
 ///
 /// # Errors
-/// Those of rmdir(2).
+/// The errors of rmdir(2).
 pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
     perform(Op::Unlink { path: sys::c_path(path.as_ref())?, folder: true }).await.map(drop)
 }
@@ -78,7 +78,7 @@ pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
 /// Removes a file.
 ///
 /// # Errors
-/// Those of unlink(2).
+/// The errors of unlink(2).
 pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
     perform(Op::Unlink { path: sys::c_path(path.as_ref())?, folder: false }).await.map(drop)
 }
@@ -86,7 +86,7 @@ pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
 /// Removes a folder and its contents. Only for start-up and maintenance, because the listing blocks the
 /// thread.
 ///
-/// # Errors Those of readdir(3), unlink(2) and rmdir(2). Files removed before the error stay removed.
+/// # Errors The errors of readdir(3), unlink(2) and rmdir(2). Files removed before the error stay removed.
 pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     remove_tree(path.as_ref().to_path_buf()).await
 }
@@ -112,7 +112,8 @@ async fn remove_tree(path: PathBuf) -> io::Result<()> {
 /// Renames a file or folder. A file at `to` is replaced atomically. The folder is not synced: see
 /// [`sync_dir`].
 ///
-/// # Errors Those of rename(2). overlayfs cannot rename a folder that belongs to the image of a container.
+/// # Errors The errors of rename(2). overlayfs cannot rename a folder that belongs to the image of a
+/// container.
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let op = Op::Rename { from: sys::c_path(from.as_ref())?, to: sys::c_path(to.as_ref())? };
     perform(op).await.map(drop).map_err(|error| match error.kind() {
@@ -126,7 +127,7 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
 
 /// Whether there is a file or folder at `path`.
 ///
-/// # Errors Those of statx(2), except that nothing is there.
+/// # Errors The errors of statx(2), except that nothing is there.
 pub async fn exists(path: impl AsRef<Path>) -> io::Result<bool> {
     match stat(path.as_ref(), true).await {
         Ok(_) => Ok(true),
@@ -137,14 +138,14 @@ pub async fn exists(path: impl AsRef<Path>) -> io::Result<bool> {
 
 /// The type of the entry at `path`. Links are not followed.
 ///
-/// # Errors Those of statx(2).
+/// # Errors The errors of statx(2).
 pub async fn kind(path: impl AsRef<Path>) -> io::Result<Kind> {
     Ok(stat(path.as_ref(), false).await?.kind)
 }
 
 /// When a file was created and last written.
 ///
-/// # Errors Those of statx(2).
+/// # Errors The errors of statx(2).
 pub async fn times(path: impl AsRef<Path>) -> io::Result<FileTimes> {
     Ok(stat(path.as_ref(), true).await?.times)
 }
@@ -152,14 +153,14 @@ pub async fn times(path: impl AsRef<Path>) -> io::Result<FileTimes> {
 /// Waits until the entries of a folder are on stable storage. This is needed after a file was created,
 /// renamed or removed in it.
 ///
-/// # Errors Those of open(2) and fsync(2).
+/// # Errors The errors of open(2) and fsync(2).
 pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
     File::open(path, &OpenOptions::new().read(true)).await?.sync_all().await
 }
 
 /// Reads a whole small file.
 ///
-/// # Errors Those of open(2) and read(2), and `InvalidInput` if it is not a file, because opening a pipe
+/// # Errors The errors of open(2) and read(2), and `InvalidInput` if it is not a file, because opening a pipe
 /// could block forever.
 pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     read_whole(path.as_ref()).await
@@ -181,7 +182,7 @@ async fn read_whole(path: &Path) -> io::Result<Vec<u8>> {
 pub struct DirEntry {
     /// The name in the folder. Names that are not UTF-8 are left out, because Ringlog has none.
     pub name: String,
-    /// Its type.
+    /// The entry's type.
     pub kind: Kind,
     /// For a file, its length in bytes.
     pub len: u64,
@@ -190,7 +191,7 @@ pub struct DirEntry {
 /// The entries of a folder, sorted by name. Only for start-up and maintenance, because the listing blocks the
 /// thread.
 ///
-/// # Errors Those of opendir(3), readdir(3) and stat(2).
+/// # Errors The errors of opendir(3), readdir(3) and stat(2).
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<DirEntry>> {
     sorted_entries(path.as_ref())
 }
@@ -230,8 +231,8 @@ pub(super) fn list(path: &Path) -> io::Result<Vec<DirEntry>> {
 /// Replaces the contents of a file atomically: after a crash it has either its old or its new contents.
 /// Writes `path` + `.tmp`, syncs it, renames it to `path`, and syncs the folder.
 ///
-/// # Errors Those of open(2), write(2), fsync(2) and rename(2). After an error the file has its old or its
-/// new contents. The temporary file is removed, because on a full disk its space is needed.
+/// # Errors The errors of open(2), write(2), fsync(2) and rename(2). After an error the file has its old or
+/// its new contents. The temporary file is removed, because on a full disk its space is needed.
 pub async fn replace(path: impl AsRef<Path>, contents: &[u8]) -> io::Result<()> {
     let path = path.as_ref();
     replace_with(path, contents, true).await?;
@@ -242,7 +243,7 @@ pub async fn replace(path: impl AsRef<Path>, contents: &[u8]) -> io::Result<()> 
 /// Like [`replace`], but syncs nothing. After a crash, the file may be missing, or have any contents. This is
 /// for caches with a checksum.
 ///
-/// # Errors Those of open(2), write(2) and rename(2).
+/// # Errors The errors of open(2), write(2) and rename(2).
 pub async fn replace_cache(path: impl AsRef<Path>, contents: &[u8]) -> io::Result<()> {
     replace_with(path.as_ref(), contents, false).await
 }

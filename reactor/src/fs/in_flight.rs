@@ -7,9 +7,9 @@ use crate::core;
 /// When the oldest file operations of a core began. `None` if there is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Oldest {
-    /// Of the writes that end when their bytes are on stable storage.
+    /// The start of the oldest write that ends when its bytes are on stable storage.
     pub synced_write: Option<Instant>,
-    /// Of all operations on files and folders.
+    /// The start of the oldest operation on files and folders.
     pub operation: Option<Instant>,
 }
 

@@ -9,7 +9,7 @@ use crate::{boxed, core};
 
 /// As [`read_dir`], but a worker thread waits for the disk, so the core can do other work.
 ///
-/// # Errors Those of [`read_dir`], and if no thread can be started.
+/// # Errors The errors of [`read_dir`], and an error if no thread can be started.
 #[boxed]
 pub async fn read_dir_on_worker(path: PathBuf) -> io::Result<Vec<DirEntry>> {
     static LISTING: Workers = Workers::new("ringlog-listing", 1);

@@ -312,8 +312,8 @@ impl Host {
         self.world.log(&self.state.name, || "gets another disk".to_owned());
     }
 
-    /// Lets the code on this machine behave like an earlier release ([`release`](crate::marks::release)). Its
-    /// numbers are the code's own.
+    /// Lets the code on this machine behave like an earlier release ([`release`](crate::marks::release)). The
+    /// code under test defines the numbers of the releases.
     pub fn set_release(&self, release: Option<u8>) {
         self.state.release.set(release);
     }

@@ -87,13 +87,13 @@ impl Process {
         &self.core
     }
 
-    /// How many of its tasks can run, including the main future.
+    /// How many of the process's tasks can run, including the main future.
     pub(super) fn ready(&self) -> usize {
         self.core.executor().accept(self.core.shared());
         self.core.executor().ready() + usize::from(self.woken.is_woken())
     }
 
-    /// Takes one of them out of the queue; `None` is the main future.
+    /// Takes a ready task out of the queue; `None` is the main future.
     pub(super) fn pick(&self, choice: usize) -> Option<Runnable> {
         let picked = self.core.executor().pick(choice);
         if picked.is_none() {

@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 pub enum DiskHang {
     /// All operations on files and folders, as on a network volume without its server.
     All,
-    /// Only those that change or sync something, as after `fsfreeze`.
+    /// Only operations that change or sync something, as after `fsfreeze`.
     Writes,
 }
 

@@ -1,5 +1,5 @@
-//! The system calls for epoll and for sockets. None of them blocks, except [`wait`]. Those for an operation
-//! return what the ring would: a count, or a negative errno.
+//! The system calls for epoll and for sockets. None of them blocks, except [`wait`]. The calls for an
+//! operation return what the ring would: a count, or a negative errno.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -93,7 +93,7 @@ pub(super) fn set_nonblocking(fd: RawFd) -> i32 {
     result_of(|| unsafe { libc::fcntl(fd, libc::F_SETFL, libc::O_NONBLOCK) }.into())
 }
 
-/// Begins to connect, or asks what has come of it: a repeated connect(2) returns the result of the first.
+/// Begins to connect, or gets the result: a repeated connect(2) returns the result of the first.
 pub(super) fn connect(fd: RawFd, to: SocketAddr) -> i32 {
     let address = Address::new(to);
     // SAFETY: `address` is readable for the length given.

@@ -45,14 +45,14 @@ impl FileThreads {
         if self.threads < self.open.min(MOST_THREADS) {
             self.add_thread();
         }
-        // This has a receiver of both queues, so sending cannot fail.
+        // `self` has a receiver of both queues, so sending cannot fail.
         match self.threads {
             0 => drop(self.results.0.send((key, -libc::EAGAIN))),
             _ => drop(self.calls.0.send((key, prepare(op, scratch)))),
         }
     }
 
-    /// If that fails, the threads that are there do the work.
+    /// Starts another thread. If that fails, the existing threads do the work.
     fn add_thread(&mut self) {
         let (calls, results, core) = (self.calls.1.clone(), self.results.0.clone(), Arc::clone(&self.core));
         let work = move || {
@@ -72,7 +72,7 @@ impl FileThreads {
         self.results.1.try_iter().take(self.open).inspect(|_| self.open -= 1)
     }
 
-    /// Blocks the core's thread. Only for its end.
+    /// Blocks the core's thread. Call it only when the core ends.
     pub(super) fn wait_for_result(&mut self) -> (Key, i32) {
         self.open = self.open.checked_sub(1).expect("a call is open");
         self.results.1.recv().expect("this has a sender")

@@ -86,7 +86,7 @@ impl Epoll {
         let started = match op {
             Op::Connect { fd, .. } | Op::AcceptMany { fd } => calls::set_nonblocking(*fd),
             Op::Send { .. } => {
-                // At once, so that a core that ends in this turn has still sent it.
+                // Tries the send at once, so that the data is sent even if the core ends in this turn.
                 let (result, _) = self.attempt(key, op);
                 return self.settle(key, op, result);
             }
@@ -189,7 +189,7 @@ impl Epoll {
             let op = &mut ops.get_mut(key).expect(STAYS).op;
             match self.attempt(key, op) {
                 (result, None) => self.settle(key, op, result),
-                // It goes on until the socket is empty, or the core stops it for its unread results.
+                // The receive goes on until the socket is empty, or the core stops it for its unread results.
                 (result, item) => {
                     self.ready.push_front(key);
                     return Some(Completion { key, result, more: true, item });

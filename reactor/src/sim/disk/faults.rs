@@ -11,7 +11,7 @@ use crate::clock::Random;
 /// faults.
 ///
 /// A program must handle the first faults. The last ones (`misdirect`, `lost_write`, `bit_rot`) are silent:
-/// the operation reports success, and a program can only detect the damage later.
+/// the operation reports success, and a program can only detect the corruption later.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DiskFaults {
     /// A read fails with `EIO`.

@@ -106,8 +106,8 @@ impl SimDisk {
         self.state.borrow_mut().forbidden.remove(path.as_ref());
     }
 
-    /// From now on, the disk has random faults, as `faults` says. The default stops them, but existing damage
-    /// stays.
+    /// From now on, the disk has random faults, as `faults` says. The default stops them, but existing
+    /// corruption stays.
     pub fn set_faults(&self, faults: DiskFaults) {
         let mut disk = self.state.borrow_mut();
         let growth = faults.full_after_bytes.map(|bytes| disk.used_bytes + bytes);

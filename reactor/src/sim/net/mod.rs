@@ -66,7 +66,7 @@ pub(super) struct Net {
     /// The virtual time, in nanoseconds.
     now: u64,
     sockets: BTreeMap<RawFd, Socket>,
-    /// Which of them are listeners.
+    /// The sockets that are listeners.
     listeners: BTreeSet<RawFd>,
     /// The operations that wait on each socket.
     blocked: BTreeMap<RawFd, Vec<OpRef>>,
@@ -312,7 +312,7 @@ impl Net {
         self.wake(fd);
     }
 
-    /// Ends both directions, and wakes all operations that wait on either end.
+    /// Whether the stream has ended, or the connection has failed or does not exist.
     pub(super) fn has_peer_closed(&mut self, fd: RawFd) -> bool {
         let now = self.now;
         self.stream(fd).is_none_or(|stream| {
@@ -321,6 +321,7 @@ impl Net {
         })
     }
 
+    /// Ends both directions, and wakes all operations that wait on either end.
     pub(super) fn shutdown(&mut self, fd: RawFd) {
         let Some(stream) = self.stream(fd) else { return };
         stream.ended = true;
