@@ -30,7 +30,7 @@ pub trait Body:
 {
     /// The kinds of frame with this body.
     const KINDS: &'static [Kind];
-    /// Its name, for error messages.
+    /// The message's name, for error messages.
     const NAME: &'static str;
 }
 

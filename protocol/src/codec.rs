@@ -23,12 +23,12 @@ use crate::batch::{BatchHeader, Compression, RecordIter, RecordsError, Walked, r
 /// Why a section could not be compressed or decompressed.
 #[derive(Debug, Error)]
 pub enum CodecError {
-    /// The codec failed. The section is damaged, or has another format than the batch says.
+    /// The codec failed. The section is corrupt, or has another format than the batch says.
     #[error("{codec}: {source}", codec = codec.name())]
     Codec {
         /// The codec.
         codec: Compression,
-        /// Its error.
+        /// The codec's error.
         source: io::Error,
     },
     /// The output is over the limit.
@@ -44,9 +44,9 @@ const XERIAL_BLOCK_BYTES: usize = 32 << 10;
 /// The largest window that zstd's decoder accepts by default (`ZSTD_WINDOWLOG_LIMIT_DEFAULT`). The decoder
 /// reserves the window before it has any content, but uses only as much memory as there is content.
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
-/// A thread keeps a context of zstd up to this size. That of the default level has a window of 2 MiB.
+/// A thread keeps a context of zstd up to this size. A context of the default level has a window of 2 MiB.
 const KEPT_ZSTD_BYTES: usize = 4 << 20;
-/// The window of that level.
+/// The window of the default level.
 const QUICK_ZSTD_WINDOW_LOG: u32 = 21;
 const LZ4_MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
 /// The place of a frame's flags in lz4's format, and the flag for blocks that do not depend on each other.
@@ -139,7 +139,7 @@ pub fn check_quickly(
 ) -> (Option<Walked>, usize) {
     let is_quick = match codec {
         Compression::Snappy | Compression::Zstd => true,
-        // Its decoder fills memory for a whole block, and decompresses all of it at once.
+        // The lz4 decoder fills memory for a whole block, and decompresses all of it at once.
         Compression::Lz4 => {
             packed.starts_with(&LZ4_MAGIC) && packed.get(LZ4_FLAGS_AT + 1) == Some(&LZ4_SMALL_BLOCKS)
         }
@@ -197,8 +197,8 @@ fn reader<'a>(
     })
 }
 
-/// Borrows the thread's context of zstd. A new one asks the CPU for its features, which takes a virtual
-/// machine a third as long as to decompress 64 KiB.
+/// Borrows the thread's context of zstd. A new one asks the CPU for its features, which in a virtual machine
+/// takes a third of the time to decompress 64 KiB.
 struct ZstdContext(Option<DCtx<'static>>);
 
 thread_local! {

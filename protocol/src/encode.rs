@@ -33,7 +33,7 @@ pub enum EncodeError {
     Archive {
         /// The frame's kind.
         kind: Kind,
-        /// Its error.
+        /// The serializer's error.
         reason: String,
     },
 }
@@ -84,7 +84,7 @@ pub fn encode_into<T: FixedBody>(
     let length = (body_len + payload_len) as u32;
     out.extend_from_slice(&FrameHeader { length, kind, flags, body_words, request, handle }.encode());
     out.extend_from_slice(&[0; WORD_BYTES][..padding(size_of::<T::Archived>())]);
-    // Every ack and every delivery takes this way, so it does without the arena of the other bodies.
+    // Every ack and every delivery is encoded here, so this path avoids the arena that the other bodies use.
     serialize_using::<_, Error>(body, &mut BodyWriter::new(out)).expect("a fixed body always fits its kind");
 }
 

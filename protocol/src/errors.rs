@@ -103,7 +103,7 @@ codes! {
     DiskFull = 41, true, "disk_full";
     /// The storage of the shard has failed. The shard acknowledges nothing until the broker restarts.
     StorageFailed = 42, false, "storage_failed";
-    /// The partition is damaged and refuses records.
+    /// The partition is corrupt and refuses records.
     Quarantined = 43, false, "quarantined";
     /// The broker is shutting down; nothing was done.
     ShuttingDown = 44, true, "shutting_down";
@@ -135,11 +135,11 @@ codes! {
     /// A transaction that has not ended has an offset that the group may commit. Readers wait for its end,
     /// because they would otherwise read the same records again.
     UnstableOffsets = 65, true, "unstable_offsets";
-    /// The client has not logged in, or its login has expired. The connection is closed.
+    /// The client has not authenticated, or its authentication has expired. The connection is closed.
     AuthenticationRequired = 66, false, "authentication_required";
-    /// The login has failed. The connection is closed.
+    /// Authentication has failed. The connection is closed.
     AuthenticationFailed = 67, false, "authentication_failed";
-    /// The access rules do not allow the request; nothing was done.
+    /// The ACLs do not allow the request; nothing was done.
     NotAuthorized = 68, false, "not_authorized";
     /// The worker does not have the record: its lock has expired, or it is settled already.
     LockLost = 69, false, "lock_lost";

@@ -142,9 +142,9 @@ fn u32_at(bytes: &[u8; HEADER_BYTES], at: usize) -> u32 {
 /// One whole frame, borrowed from the received bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame<'a> {
-    /// Its header.
+    /// The frame's header.
     pub header: FrameHeader,
-    /// Its body: padding, then one archive, whose root is at the end.
+    /// The frame's body: padding, then one archive, whose root is at the end.
     pub body: &'a [u8],
     /// Consecutive record batches; empty for most kinds.
     pub payload: &'a [u8],

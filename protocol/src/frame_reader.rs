@@ -34,11 +34,11 @@ impl FrameReader {
 /// A [`Frame`] that owns its bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnedFrame {
-    /// Its header.
+    /// The frame's header.
     pub header: FrameHeader,
-    /// Its body.
+    /// The frame's body.
     pub body: Bytes,
-    /// Its record batches.
+    /// The frame's record batches.
     pub payload: Bytes,
 }
 

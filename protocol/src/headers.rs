@@ -3,20 +3,21 @@
 /// The due time of a scheduled record: Unix milliseconds, as decimal digits.
 pub const DELIVER_AT: &str = "deliver-at";
 
-/// The broker adds this to a scheduled record. A new leader finds out by it what the last one has moved.
+/// The broker adds this header to a scheduled record. A new leader uses it to find the records that the last
+/// leader has moved.
 pub const SCHEDULED: &str = "__scheduled";
 
 /// The topic of the record for which a dead letter stands, as in Kafka (KIP-1191).
 pub const DEAD_TOPIC: &str = "__dlq.errors.topic";
-/// Its partition.
+/// The dead record's partition.
 pub const DEAD_PARTITION: &str = "__dlq.errors.partition";
-/// Its offset.
+/// The dead record's offset.
 pub const DEAD_OFFSET: &str = "__dlq.errors.offset";
-/// The group in whose queue it has died.
+/// The group in whose queue the record has died.
 pub const DEAD_GROUP: &str = "__dlq.errors.group";
-/// How often it was delivered.
+/// How often the record was delivered.
 pub const DEAD_DELIVERIES: &str = "__dlq.errors.delivery.count";
-/// Why it is dead.
+/// Why the record is dead.
 pub const DEAD_MESSAGE: &str = "__dlq.errors.message";
 /// The id of the topic of a dead record, which Kafka does not have. A later topic of that name has another.
 pub const DEAD_TOPIC_ID: &str = "__dlq.topic.id";

@@ -6,9 +6,9 @@ pub const GROUPS_TOPIC: &str = "__consumer_offsets";
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// The topic with the log of a cluster's metadata. Clients do not see it.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
-/// The topic with logins, refusals and changes.
+/// The topic with the audit records: authentications, refusals and changes.
 pub const AUDIT_TOPIC: &str = "__audit";
-/// The topic of the schema registry. While that is off, another registry may write to it.
+/// The topic of the schema registry. While the registry is off, another registry may write to it.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// The dead messages of AMQP's queues, until they are routed to their dead-letter exchanges.
 pub const AMQP_DEAD_TOPIC: &str = "__amqp_dead";
@@ -29,8 +29,8 @@ pub fn is_internal(topic: &str) -> bool {
     [GROUPS_TOPIC, TRANSACTIONS_TOPIC, AUDIT_TOPIC].contains(&topic)
 }
 
-/// The partition of such a topic that has a group or a transaction. It is Kafka's choice, so that Kafka's
-/// tools find it: the hash of a Java string, without its sign.
+/// The partition of such a topic that has a group or a transaction. Kafka's tools must find it, so it is
+/// chosen as in Kafka: by the hash of a Java string, without its sign.
 pub fn partition_of(name: &str, partitions: u32) -> u32 {
     let hash = name.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
     (hash & i32::MAX) as u32 % partitions

@@ -46,11 +46,11 @@ kinds! {
     Group = 0x0A,
     /// Takes a transactional id over, or ends its transaction.
     Transaction = 0x0B,
-    /// Asks about the releases of the nodes, and decides when the level of the cluster rises.
+    /// Asks about the releases of the nodes, and decides when the feature level of the cluster rises.
     Upgrade = 0x0C,
-    /// One step of a login.
+    /// One step of SASL authentication.
     Authenticate = 0x0D,
-    /// Asks about users, access rules and quotas, or changes them.
+    /// Asks about users, ACLs and quotas, or changes them.
     Access = 0x0E,
     /// Asks what is wrong with the nodes, and how many the cluster can lose; no body.
     DescribeHealth = 0x0F,
@@ -72,11 +72,11 @@ kinds! {
     ListOffsets = 0x17,
     /// Adds a partition to a transaction.
     Join = 0x18,
-    /// A named producer goes on.
+    /// A named producer resumes its sequence numbers.
     Resume = 0x19,
     /// Makes the client a worker of a queue in one partition.
     Work = 0x1A,
-    /// Says what became of records of a queue.
+    /// Reports the outcome of records of a queue.
     Settle = 0x1B,
     /// A worker asks for records.
     Want = 0x1C,

@@ -66,7 +66,7 @@ pub const MEMBERS_VERSION: u16 = 6;
 pub const PAUSES_VERSION: u16 = 5;
 /// The first version with `DescribeHealth`. It has changed no earlier message.
 pub const HEALTH_VERSION: u16 = 4;
-/// The first version with logins, users, access rules and quotas. It has changed no earlier message.
+/// The first version with authentication, users, ACLs and quotas. It has changed no earlier message.
 pub const SECURITY_VERSION: u16 = 3;
 /// The oldest protocol version that this broker supports. The messages of that version have not changed.
 pub const PROTOCOL_VERSION_MIN: u16 = 1;

@@ -46,7 +46,7 @@ pub const MAX_REASON_BYTES: usize = 1024;
 /// handshake.
 pub const MAX_HANDSHAKE_BYTES: usize = 4096;
 
-/// The largest message of a login.
+/// The largest message of SASL authentication.
 pub const MAX_LOGIN_BYTES: usize = 64 << 10;
 /// The largest body whose length fits in the header's `body_words`: 65,534 words.
 pub const MAX_BODY_BYTES: usize = 0xFFFE * 8;

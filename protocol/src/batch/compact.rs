@@ -1,7 +1,7 @@
 //! Removes records from batches, for compaction. Offsets, timestamps, keys, values and headers stay.
 //!
-//! A batch in which a record without a value is left gets a *delete horizon*: the time after which that
-//! record may be removed, too. It takes the place of the base timestamp (KIP-534).
+//! A batch in which a tombstone remains gets a *delete horizon*: the time after which that record may be
+//! removed, too. It takes the place of the base timestamp (KIP-534).
 
 use std::borrow::Cow;
 
@@ -22,9 +22,9 @@ pub struct Compaction<'a> {
     pub is_replaced: &'a dyn Fn(&[u8], i64) -> bool,
     /// The time now, in Unix milliseconds.
     pub now_ms: i64,
-    /// How long records without a value stay after their first compaction, in milliseconds.
+    /// How long tombstones stay after their first compaction, in milliseconds.
     pub keep_deletes_ms: i64,
-    /// They stay longer, because a replica may not have them yet.
+    /// Tombstones stay longer, because a replica may not have them yet.
     pub keeps_deletes: bool,
 }
 

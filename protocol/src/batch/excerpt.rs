@@ -21,7 +21,7 @@ impl IndexedBatch {
     /// Decompresses a batch, and finds its records.
     ///
     /// # Errors
-    /// If they cannot be read.
+    /// If the records cannot be read.
     pub fn new(batch: &[u8]) -> Result<IndexedBatch, String> {
         let (header, section) = open(batch)?;
         let (mut starts, mut rest) = (Vec::<(i32, u32)>::new(), &section[..]);
@@ -40,7 +40,7 @@ impl IndexedBatch {
         &self.header
     }
 
-    /// The memory that it takes.
+    /// The memory that this batch uses, in bytes.
     pub fn bytes(&self) -> usize {
         self.section.len() + size_of_val(&self.starts[..])
     }

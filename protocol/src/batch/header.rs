@@ -105,7 +105,7 @@ pub struct BatchHeader {
     pub max_timestamp: i64,
     /// The idempotent producer, or -1.
     pub producer_id: i64,
-    /// Its epoch, or -1.
+    /// The producer's epoch, or -1.
     pub producer_epoch: i16,
     /// The sequence number of the first record, or -1.
     pub base_sequence: i32,

@@ -27,9 +27,9 @@ pub struct Marker {
     pub producer_epoch: i16,
     /// The leader epoch of the coordinator.
     pub coordinator_epoch: i32,
-    /// Its records are committed, and not aborted.
+    /// The transaction's records are committed, and not aborted.
     pub is_commit: bool,
-    /// The offset of its first record in the partition, if it has one there.
+    /// The offset of the transaction's first record in the partition, if it has one there.
     pub first_offset: Option<i64>,
 }
 

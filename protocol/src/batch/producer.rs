@@ -1,10 +1,10 @@
-//! Who a batch is from: an idempotent producer numbers its records, so that a broker knows a batch that is
-//! sent again (KIP-98).
+//! The producer of a batch. An idempotent producer numbers its records, so that a broker recognizes a batch
+//! that is sent again (KIP-98).
 
 /// The producer of a batch, and where the batch stands among that producer's records of the partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerStamp {
-    /// Which producer; not negative.
+    /// The producer's id; not negative.
     pub id: i64,
     /// Grows when the producer begins to count again; not negative.
     pub epoch: i16,

@@ -30,26 +30,26 @@ pub enum RecordError {
 /// One record, borrowed from its batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Record<'a> {
-    /// Its offset, relative to the base offset of the batch.
+    /// The record's offset, relative to the base offset of the batch.
     pub offset_delta: i32,
-    /// Its timestamp, relative to the base timestamp of the batch, in milliseconds. See
+    /// The record's timestamp, relative to the base timestamp of the batch, in milliseconds. See
     /// [`Record::timestamp_ms`].
     pub timestamp_delta: i64,
-    /// Its key.
+    /// The record's key.
     pub key: Option<&'a [u8]>,
-    /// Its value; `None` is a tombstone.
+    /// The record's value; `None` is a tombstone.
     pub value: Option<&'a [u8]>,
-    /// Its headers.
+    /// The record's headers.
     pub headers: Headers<'a>,
 }
 
 impl Record<'_> {
-    /// Its offset.
+    /// The record's offset.
     pub fn offset(&self, batch: &BatchHeader) -> i64 {
         batch.base_offset + i64::from(self.offset_delta)
     }
 
-    /// Its timestamp in Unix milliseconds: its own, or that of the batch if the broker set it.
+    /// The record's timestamp in Unix milliseconds: its own, or that of the batch if the broker set it.
     pub fn timestamp_ms(&self, batch: &BatchHeader) -> i64 {
         match batch.is_log_append_time() {
             true => batch.max_timestamp,
@@ -62,9 +62,9 @@ impl Record<'_> {
 /// the rule must not make the partition unreadable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Header<'a> {
-    /// Its key.
+    /// The header's key.
     pub key: &'a [u8],
-    /// Its value.
+    /// The header's value.
     pub value: Option<&'a [u8]>,
 }
 
@@ -74,7 +74,7 @@ impl<'a> Header<'a> {
         Header { key: key.as_bytes(), value: Some(value) }
     }
 
-    /// Its key as text, with replacement characters where it is not UTF-8.
+    /// The header's key as text, with replacement characters where it is not UTF-8.
     pub fn key_lossy(&self) -> std::borrow::Cow<'a, str> {
         String::from_utf8_lossy(self.key)
     }

@@ -14,7 +14,7 @@ pub struct DescribeCluster {
 pub struct DescribeClusterReply {
     /// The node that leads the metadata quorum; 0 if there is none.
     pub controller: u32,
-    /// The nodes that vote for it.
+    /// The nodes that vote in the metadata quorum.
     pub voters: Vec<u32>,
     /// All nodes.
     pub nodes: Vec<ClusterNode>,
@@ -25,45 +25,46 @@ pub struct DescribeClusterReply {
 /// A node of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ClusterNode {
-    /// Its number.
+    /// The node's number.
     pub node: u32,
-    /// Whether it runs and can lead.
+    /// Whether the node runs and can lead.
     pub is_running: bool,
-    /// Whether it is drained: it leads only partitions that no other node can lead, and gets no new replicas.
+    /// Whether the node is drained: it leads only partitions that no other node can lead, and gets no new
+    /// replicas.
     pub is_draining: bool,
-    /// Whether it has had no space for new records for a while. Then it leads only partitions that no other
-    /// node can lead.
+    /// Whether the node has had no space for new records for a while. Then it leads only partitions that no
+    /// other node can lead.
     pub is_disk_full: bool,
     /// The address for clients.
     pub address: String,
-    /// How many shards it has.
+    /// How many shards the node has.
     pub shards: u32,
     /// The number of its last start.
     pub generation: u64,
-    /// How many partitions it leads.
+    /// How many partitions the node leads.
     pub leads: u32,
-    /// How many replicas it has.
+    /// How many replicas the node has.
     pub replicas: u32,
-    /// How many of them are not in sync.
+    /// How many of the node's replicas are not in sync.
     pub out_of_sync: u32,
 }
 
 /// The replicas of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct PartitionReplicas {
-    /// Its number in the topic.
+    /// The partition's number in the topic.
     pub partition: u32,
-    /// The node that leads it; 0 if there is none.
+    /// The node that leads the partition; 0 if there is none.
     pub leader: u32,
     /// The epoch of its leader.
     pub leader_epoch: i32,
     /// The nodes that have a replica. The first one is the preferred leader.
     pub replicas: Vec<u32>,
-    /// Those that have all committed records.
+    /// The in-sync replicas, which have all committed records.
     pub in_sync: Vec<u32>,
     /// The replicas that have all committed records too, but left the in-sync set when it became too small.
     pub eligible: Vec<u32>,
-    /// Those that are removed when the others are in sync.
+    /// The replicas that are removed when the others are in sync.
     pub removing: Vec<u32>,
 }
 
@@ -75,7 +76,7 @@ pub enum ChangeCluster {
     Drain {
         /// The node.
         node: u32,
-        /// Whether it is to be drained.
+        /// Whether the node is to be drained.
         on: bool,
     },
     /// Drains a node, and begins to move its replicas to other nodes.
@@ -147,6 +148,6 @@ pub struct ReplicaState {
     pub end_offset: i64,
     /// The bytes of its records.
     pub bytes: u64,
-    /// Whether the log is damaged.
+    /// Whether the log is corrupt.
     pub is_quarantined: bool,
 }

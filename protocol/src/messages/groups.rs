@@ -21,8 +21,8 @@ pub struct MemberRequest {
     pub instance: Option<String>,
     /// For a heartbeat: how long the member may take to give partitions back. 0: as before.
     pub rebalance_ms: u32,
-    /// For a heartbeat: the member replaces one with the same instance. For a `Commit`: it stores only the
-    /// offsets of partitions that have none.
+    /// For a heartbeat: the member replaces one with the same instance. For a `Commit`: only partitions
+    /// without a committed offset get one.
     pub is_first: bool,
     /// For a commit: the id of the topic of each offset, or none. Offsets of an earlier topic with the same
     /// name are not stored.
@@ -41,22 +41,22 @@ impl From<GroupRequest> for MemberRequest {
 pub enum GroupAction {
     /// A member shows that it runs, joins or leaves. The reply is `Heard`.
     Heartbeat {
-        /// Its id, which the client chooses.
+        /// The member's id, which the client chooses.
         member: String,
-        /// Its epoch; 0 to join, -1 to leave.
+        /// The member's epoch; 0 to join, -1 to leave.
         epoch: i32,
         /// The client's name for itself.
         client: String,
-        /// The topics that it wants; `None`: as before.
+        /// The topics that the member wants; `None`: as before.
         topics: Option<Vec<String>>,
-        /// The partitions that it reads; `None`: as before.
+        /// The partitions that the member reads; `None`: as before.
         owned: Option<Vec<GroupPartition>>,
     },
     /// Stores up to where the group has read. The reply is `Done`.
     Commit {
-        /// The member; empty if the client is none. Then the group must have no members.
+        /// The member; empty if the client is not a member. Then the group must have no members.
         member: String,
-        /// Its epoch; -1 if the client is no member.
+        /// The member's epoch; -1 if the client is no member.
         epoch: i32,
         /// The offsets.
         offsets: Vec<GroupOffset>,
@@ -69,9 +69,9 @@ pub enum GroupAction {
     List,
     /// Stores offsets that a transaction commits when it ends. The reply is `Done`.
     CommitInTransaction {
-        /// The member; empty if the client is none.
+        /// The member; empty if the client is not a member.
         member: String,
-        /// Its epoch; -1 if the client is no member.
+        /// The member's epoch; -1 if the client is no member.
         epoch: i32,
         /// The offsets.
         offsets: Vec<GroupOffset>,
@@ -79,7 +79,7 @@ pub enum GroupAction {
         transaction: String,
         /// The id of the producer.
         producer: i64,
-        /// Its epoch.
+        /// The producer's epoch.
         producer_epoch: i16,
     },
     /// Asks up to where the group has read. The reply is `Offsets`, or the error `UnstableOffsets`.
@@ -122,17 +122,17 @@ pub enum GroupReply {
         /// The partitions; `None`: as before.
         partitions: Option<Vec<GroupPartition>>,
     },
-    /// It is done, on stable storage.
+    /// The change is done, on stable storage.
     Done,
     /// A group.
     Described {
-        /// Its state: `Empty`, `Stable` and so on, as in Kafka.
+        /// The group's state: `Empty`, `Stable` and so on, as in Kafka.
         state: String,
         /// How its partitions are assigned.
         assignor: String,
-        /// Its members.
+        /// The group's members.
         members: Vec<GroupMember>,
-        /// The offsets that it has committed.
+        /// The offsets that the group has committed.
         offsets: Vec<GroupOffset>,
     },
     /// The groups of a node.
@@ -150,12 +150,12 @@ pub enum GroupReply {
 /// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct GroupMember {
-    /// Its id.
+    /// The member's id.
     pub id: String,
     /// The client's name for itself.
     pub client: String,
-    /// Its address.
+    /// The member's address.
     pub host: String,
-    /// Its partitions, by the name of the topic.
+    /// The member's partitions, by the name of the topic.
     pub partitions: Vec<(String, Vec<u32>)>,
 }

@@ -21,7 +21,8 @@ pub struct Hello {
     pub client: String,
     /// The shard for this connection; `None` for any.
     pub shard: Option<u32>,
-    /// From version 3 on, `Some` says that a login follows the `Welcome`. The bytes have no meaning yet.
+    /// From version 3 on, `Some` says that authentication follows the `Welcome`. The bytes have no meaning
+    /// yet.
     pub credentials: Option<Vec<u8>>,
 }
 

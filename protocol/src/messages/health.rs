@@ -8,9 +8,9 @@ pub struct DescribeHealthReply {
     /// How many more nodes may fail, whichever they are, while all partitions take records. `None` if the
     /// broker does not know the newest state of its cluster.
     pub survives: Option<u32>,
-    /// What limits that number, for people.
+    /// A message for people: what limits `survives`.
     pub limit: String,
-    /// By node, the worst first.
+    /// The symptoms by node, the worst first.
     pub symptoms: Vec<NodeSymptom>,
 }
 

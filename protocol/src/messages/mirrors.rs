@@ -19,15 +19,16 @@ pub enum MirrorAction {
     Describe,
     /// Begins a mirror.
     Create(MirrorSpec),
-    /// Gives it other settings.
+    /// Gives the mirror other settings.
     Alter(MirrorSpec),
-    /// It copies nothing until `Resume`.
+    /// The mirror copies nothing until `Resume`.
     Pause,
-    /// It copies again, and a promotion that still waits is cancelled.
+    /// The mirror copies again, and a promotion that still waits is cancelled.
     Resume,
-    /// It ends when it has everything and its source is quiet. Its topics then accept producers.
+    /// The mirror ends when it has copied everything and its source is quiet. Its topics then accept
+    /// producers.
     Promote,
-    /// It ends with what it has.
+    /// The mirror ends at once, with the records that it has copied.
     PromoteNow,
 }
 
@@ -52,18 +53,18 @@ pub struct MirrorSpec {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum MirrorStage {
-    /// It copies.
+    /// The mirror copies.
     Running,
-    /// It copies nothing.
+    /// The mirror copies nothing.
     Paused,
-    /// It copies the rest, and waits until the source is quiet.
+    /// The mirror copies the rest, and waits until the source is quiet.
     Promoting,
-    /// It copies nothing any more, and its topics are about to accept producers.
+    /// The mirror copies nothing any more, and its topics are about to accept producers.
     Ending,
 }
 
 impl MirrorStage {
-    /// For people.
+    /// The name of the stage, for people.
     pub fn word(self) -> &'static str {
         match self {
             MirrorStage::Running => "running",
@@ -84,28 +85,28 @@ pub struct MirrorReply {
 /// A mirror, and how far it is.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct MirrorState {
-    /// Its name.
+    /// The mirror's name.
     pub name: String,
-    /// Its settings.
+    /// The mirror's settings.
     pub spec: MirrorSpec,
-    /// What it does.
+    /// What the mirror does.
     pub stage: MirrorStage,
-    /// The number of groups whose offsets it copies.
+    /// The number of groups whose offsets the mirror copies.
     pub groups: u32,
     /// For people: what does not work.
     pub problems: Vec<String>,
     /// For people: what a promotion waits for. Empty without one.
     pub waits_for: String,
-    /// Those of its topics that the client may describe.
+    /// The mirror's topics that the client may describe.
     pub topics: Vec<MirroredTopic>,
 }
 
 /// A topic of a mirror.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct MirroredTopic {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// Its partitions, in the order of their numbers.
+    /// The topic's partitions, in the order of their numbers.
     pub partitions: Vec<MirroredPartition>,
 }
 
@@ -128,8 +129,8 @@ pub struct MirroredPartition {
     pub source_end: i64,
     /// For how long the copy has lacked records, or has not heard of the source.
     pub lag_ms: u64,
-    /// It has stopped, because the source differs from the copy.
+    /// Copying has stopped, because the source differs from the copy.
     pub is_stopped: bool,
-    /// For people: why it has stopped, or does not copy now. Usually empty.
+    /// For people: why the partition has stopped, or does not copy now. Usually empty.
     pub trouble: String,
 }

@@ -19,14 +19,14 @@ pub enum Operate {
         /// The node that gets its replicas.
         by: u32,
     },
-    /// Changes nothing. The reply has only `moves`: those that a balance would make.
+    /// Changes nothing. The reply has only `moves`: the moves that a balance would make.
     PlanBalance,
 }
 
 /// The reply to `Operate`. After a change it is empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct OperateReply {
-    /// Those that are set.
+    /// The settings of the cluster that are set.
     pub settings: Vec<(String, String)>,
     /// The node, its rack and its machine. A name that is not known is empty.
     pub places: Vec<(u32, String, String)>,
@@ -34,7 +34,8 @@ pub struct OperateReply {
     pub crowded: u32,
     /// Whether the cluster balances itself.
     pub is_balancing: bool,
-    /// The nodes that it empties, each with the reason why it cannot go on; usually empty.
+    /// The nodes that the cluster decommissions, each with the reason why that cannot go on; the reason is
+    /// usually empty.
     pub leaving: Vec<(u32, String)>,
     /// The moves of the topics that the client may describe.
     pub moves: Vec<PartitionMove>,
@@ -47,14 +48,14 @@ pub struct PartitionMove {
     pub topic: String,
     /// The id of its topic.
     pub topic_id: u64,
-    /// Its number in the topic.
+    /// The partition's number in the topic.
     pub partition: u32,
-    /// The node that leads it; 0 if there is none.
+    /// The node that leads the partition; 0 if there is none.
     pub leader: u32,
     /// The nodes that get a replica.
     pub adding: Vec<u32>,
-    /// The nodes that lose theirs in the end.
+    /// The nodes that lose their replica in the end.
     pub removing: Vec<u32>,
-    /// For people: why it cannot go on. Empty if it can.
+    /// For people: why the move cannot go on. Empty if it can.
     pub obstacle: String,
 }

@@ -26,7 +26,7 @@ pub struct Opened {
     pub max_batch_bytes: u32,
     /// The ack level at which the topic's records can be read.
     pub ack: Ack,
-    /// Whether the partition is damaged. It then refuses batches; its undamaged records can be read.
+    /// Whether the partition is corrupt. It then refuses batches; its intact records can be read.
     pub quarantined: bool,
 }
 

@@ -13,7 +13,7 @@ pub const SCHEDULE_LOG: u32 = 1 << 31;
 pub struct Work {
     /// The group that has the queue.
     pub group: String,
-    /// How long its locks last, in milliseconds. 0: as the group's settings say.
+    /// How long the worker's locks last, in milliseconds. 0: as the group's settings say.
     pub lock_ms: u32,
 }
 
@@ -56,7 +56,7 @@ pub struct JobRange {
     pub deliveries: u32,
 }
 
-/// Says what became of records. The header has the handle of their partition.
+/// Reports the outcome of records. The header has the handle of their partition.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Settle {
     /// The id of the worker.
@@ -69,17 +69,17 @@ pub struct Settle {
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum JobOutcome {
-    /// It is done.
+    /// The record is done.
     Acknowledge,
-    /// Deliver it again.
+    /// Deliver the record again.
     Release,
-    /// Deliver it again after so many milliseconds.
+    /// Deliver the record again after this many milliseconds.
     RetryAfter(u64),
-    /// It is dead, for this reason.
+    /// The record is dead, for this reason.
     Reject(String),
-    /// The worker has not looked at it, so this delivery does not count.
+    /// The worker has not looked at the record, so this delivery does not count.
     Unread,
-    /// Its lock begins again.
+    /// The record's lock begins again.
     Extend,
 }
 
@@ -107,7 +107,7 @@ pub enum QueueAction {
     Create {
         /// The name of the topic.
         topic: String,
-        /// Its first record in each partition; not an offset.
+        /// The queue's first record in each partition; not an offset.
         from: Position,
     },
     /// Changes settings; `None` sets the default. The reply is `Done`.
@@ -131,14 +131,14 @@ pub enum QueueAction {
     Redrive {
         /// The name of the topic.
         topic: String,
-        /// Their partitions and offsets.
+        /// The partitions and offsets of the records.
         records: Vec<(u32, i64)>,
     },
     /// Lets the keys of dead records go on, in strict key order. The reply is `LeftOut`.
     Discard {
         /// The name of the topic.
         topic: String,
-        /// Their partitions and offsets.
+        /// The partitions and offsets of the records.
         records: Vec<(u32, i64)>,
     },
     /// Gives a topic schedule logs, unless it has them. The reply is `Done`.
@@ -152,7 +152,7 @@ pub enum QueueAction {
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum QueueReply {
-    /// It is done, on stable storage.
+    /// The change is done, on stable storage.
     Done,
     /// All settings of the group, and their values.
     Settings(Vec<(String, String)>),
@@ -182,7 +182,7 @@ pub struct QueuePartition {
     pub delayed: u64,
     /// The records that have died since this leader began.
     pub dead: u64,
-    /// The offsets that retention has removed since then, before they were done.
+    /// The offsets that retention has removed since this leader began, before they were done.
     pub lost: u64,
     /// The number of workers.
     pub workers: u32,

@@ -40,7 +40,7 @@ pub struct StoreAddress {
 /// The settings of an object store. In a request, `None` keeps a setting, or gives it its default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct RemoteSpec {
-    /// Where it is.
+    /// Where the store is.
     pub address: Option<StoreAddress>,
     /// The time between two restore points.
     pub point_ms: Option<u64>,
@@ -57,7 +57,7 @@ pub struct RemoteSpec {
 /// What to restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct RestoreSpec {
-    /// The store. `None`: that of the cluster.
+    /// The store. `None`: the cluster's own store.
     pub from: Option<StoreAddress>,
     /// The only topic. `None`: the whole cluster.
     pub topic: Option<String>,
@@ -94,7 +94,7 @@ pub struct RemoteReply {
 /// A restore point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct RestorePoint {
-    /// When it began, in Unix milliseconds. It has what was on stable storage then.
+    /// When the point began, in Unix milliseconds. It has what was on stable storage then.
     pub time_ms: i64,
     /// All partitions took part, and each transaction is whole.
     pub is_exact: bool,
@@ -103,13 +103,13 @@ pub struct RestorePoint {
 /// The state of a cluster's object store.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct RemoteStatus {
-    /// Its settings. The address is `None` if the cluster has no store.
+    /// The store's settings. The address is `None` if the cluster has no store.
     pub spec: RemoteSpec,
-    /// The cluster only reads it, after a drill.
+    /// The cluster only reads the store, after a drill.
     pub is_read_only: bool,
     /// The time of the newest restore point, in Unix milliseconds.
     pub point_ms: Option<i64>,
-    /// That of the newest exact one.
+    /// The time of the newest exact restore point.
     pub exact_point_ms: Option<i64>,
     /// For people: what does not work.
     pub problems: Vec<String>,
@@ -137,11 +137,11 @@ impl RemoteStatus {
 /// A topic, and what the store has of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct RemoteTopic {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// It is copied.
+    /// The topic is copied.
     pub is_copied: bool,
-    /// Its uploads have a pause.
+    /// The topic's uploads are paused.
     pub is_paused: bool,
     /// The number of its partitions whose leaders have not reported. The other figures lack them.
     pub unknown_partitions: u32,
@@ -156,7 +156,7 @@ pub struct RemoteTopic {
 }
 
 impl RemoteTopic {
-    /// For people: whether it is copied.
+    /// For people: whether the topic is copied.
     pub fn word(&self) -> &'static str {
         match self {
             RemoteTopic { is_copied: false, .. } => "off",
@@ -174,9 +174,9 @@ pub struct RestoreProgress {
     pub point_ms: i64,
     /// The topics that do not accept clients yet.
     pub topics: u32,
-    /// Their partitions that are not complete.
+    /// The partitions of these topics that are not complete.
     pub partitions: u32,
-    /// For people: what it cannot restore without an operator.
+    /// For people: what the cluster cannot restore without an operator.
     pub obstacles: Vec<String>,
 }
 
@@ -185,21 +185,21 @@ pub struct RestoreProgress {
 pub struct RemoteCheck {
     /// The time of the point, in Unix milliseconds.
     pub point_ms: i64,
-    /// It has ended.
+    /// The check has ended.
     pub is_over: bool,
-    /// Why it has ended early. Otherwise empty.
+    /// Why the check has ended early. Otherwise empty.
     pub failure: String,
     /// The partitions of the point.
     pub partitions: u64,
-    /// Those that are checked.
+    /// The partitions that are checked.
     pub checked: u64,
-    /// The objects that they need.
+    /// The objects that the partitions need.
     pub objects: u64,
-    /// The bytes of those.
+    /// The bytes of these objects.
     pub bytes: u64,
-    /// For people: the first things that are missing or damaged.
+    /// For people: the first things that are missing or corrupt.
     pub faults: Vec<String>,
-    /// The number of all of them.
+    /// The number of all faults.
     pub fault_count: u64,
     /// The first objects that Ringlog has not written.
     pub unknown: Vec<String>,

@@ -1,8 +1,8 @@
-//! Logins, users, access rules and quotas. All of them need version 3.
+//! Authentication, users, ACLs and quotas. All of them need version 3.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
-/// One step of a login with SASL.
+/// One step of SASL authentication.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Authenticate {
     /// The name of the mechanism.
@@ -16,18 +16,18 @@ pub struct Authenticate {
 pub struct Authenticated {
     /// The broker's message.
     pub token: Vec<u8>,
-    /// The client must log in again within this time. 0: never.
+    /// The client must authenticate again within this time. 0: never.
     pub lifetime_ms: u64,
-    /// The login is complete.
+    /// Authentication is complete.
     pub is_done: bool,
 }
 
-/// Asks about users, rules and quotas, or changes them. `docs/on_disk.md` describes their keys and values.
+/// Asks about users, ACLs and quotas, or changes them. `docs/on_disk.md` describes their keys and values.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum AccessRequest {
     /// Lists the users, without the keys of their passwords.
     Users,
-    /// Lists the rules.
+    /// Lists the ACLs.
     Rules,
     /// Lists the quotas.
     Quotas,
@@ -40,7 +40,7 @@ pub enum AccessRequest {
     },
     /// Asks whether a client may do something.
     Test {
-        /// The key of the rule that would allow exactly that.
+        /// The key of the ACL that would allow exactly that.
         rule: String,
     },
 }
@@ -48,10 +48,10 @@ pub enum AccessRequest {
 /// The reply to [`AccessRequest`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AccessReply {
-    /// Of a list: keys and values.
+    /// For a list request: the keys and values.
     pub entries: Vec<(String, String)>,
-    /// Of a test: the rule or the other reason that decides.
+    /// For `Test`: the ACL or the other reason that decides.
     pub reason: String,
-    /// Of a test: the answer.
+    /// For `Test`: the answer.
     pub is_allowed: bool,
 }

@@ -26,9 +26,9 @@ pub struct MetadataReply {
 /// One node of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct NodeMetadata {
-    /// Its number.
+    /// The node's number.
     pub node: u32,
-    /// How many shards it has.
+    /// How many shards the node has.
     pub shards: u32,
     /// The address for clients, `HOST:PORT`. Empty if the node listens on all addresses of its machine; then
     /// clients use the address by which they reached it.
@@ -38,20 +38,20 @@ pub struct NodeMetadata {
 /// One topic.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct TopicMetadata {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// Its id, which is never used for another topic.
+    /// The topic's id, which is never used for another topic.
     pub id: u64,
-    /// Its partitions, in the order of their numbers.
+    /// The topic's partitions, in the order of their numbers.
     pub partitions: Vec<PartitionMetadata>,
-    /// Its settings.
+    /// The topic's settings.
     pub config: Vec<(String, String)>,
 }
 
 /// One partition and its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct PartitionMetadata {
-    /// Its number in the topic, from 0.
+    /// The partition's number in the topic, from 0.
     pub partition: u32,
     /// The shard of its leader, for `Hello`.
     pub shard: u32,
@@ -64,7 +64,7 @@ pub struct PartitionMetadata {
 /// Creates a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct CreateTopic {
-    /// Its name; see [`TopicName::check`](crate::TopicName::check).
+    /// The topic's name; see [`TopicName::check`](crate::TopicName::check).
     pub name: String,
     /// The number of partitions, 1 to [`MAX_PARTITIONS_PER_TOPIC`](crate::limits::MAX_PARTITIONS_PER_TOPIC).
     pub partitions: u32,
@@ -82,9 +82,9 @@ pub struct CreateTopicReply {
 /// Changes settings of a topic, or adds partitions to it.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AlterTopic {
-    /// How many partitions it is to have; 0: as many as now.
+    /// How many partitions the topic is to have; 0: as many as now.
     pub partitions: u32,
-    /// Its name.
+    /// The topic's name.
     pub name: String,
     /// The new values, by key. `None`: the default.
     pub config: Vec<(String, Option<String>)>,
@@ -93,6 +93,6 @@ pub struct AlterTopic {
 /// Deletes a topic and all its records.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct DeleteTopic {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
 }

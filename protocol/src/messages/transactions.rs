@@ -25,7 +25,7 @@ pub enum TransactionAction {
     End {
         /// The id of the producer.
         producer: i64,
-        /// Its epoch.
+        /// The producer's epoch.
         epoch: i16,
         /// Whether its records and offsets are to be visible.
         is_commit: bool,
@@ -37,7 +37,7 @@ pub enum TransactionAction {
 pub struct TransactionReply {
     /// The id of the producer.
     pub producer: i64,
-    /// Its epoch.
+    /// The producer's epoch.
     pub epoch: i16,
 }
 
@@ -48,12 +48,12 @@ pub struct Join {
     pub transaction: String,
     /// The id of the producer.
     pub producer: i64,
-    /// Its epoch.
+    /// The producer's epoch.
     pub epoch: i16,
 }
 
-/// A named producer goes on in the partition whose handle is in the header. What it sent before and has
-/// not arrived yet is refused from now on.
+/// A named producer resumes in the partition whose handle is in the header. What it sent before and has not
+/// arrived yet is refused from now on.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Resume {
     /// The name of the producer.
