@@ -1,4 +1,4 @@
-//! Users, rules and quotas as keys and values, both in JSON. The file of a single node, the metadata log and
+//! Users, ACLs and quotas as keys and values, both in JSON. The file of a single node, the metadata log and
 //! the native protocol all carry these texts. `docs/on_disk.md` describes them.
 
 use std::collections::BTreeMap;
@@ -39,18 +39,18 @@ impl Key {
     /// Reads a key.
     ///
     /// # Errors
-    /// Also for another spelling of a valid key, which no client could remove again.
+    /// If the key is invalid, or is another spelling of a valid key: no client could remove such an entry.
     pub fn read(text: &str) -> Result<Key, String> {
         let key = from_str(text).ok().filter(|key| json(key) == text);
         key.ok_or_else(|| "the key is not that of a user, a rule or a quota".to_owned())
     }
 
-    /// The change that sets its value.
+    /// The change that sets the value of this key.
     pub fn put(&self, value: &impl Serialize) -> Change {
         (json(self), Some(json(value)))
     }
 
-    /// The change that removes it.
+    /// The change that removes this key.
     pub fn remove(&self) -> Change {
         (json(self), None)
     }
@@ -73,7 +73,7 @@ impl fmt::Display for Key {
 pub struct Access {
     /// The credentials, by user.
     pub users: BTreeMap<String, BTreeMap<Hash, Credential>>,
-    /// The rules.
+    /// The ACLs.
     pub rules: Rules,
     /// The quotas.
     pub quotas: Quotas,
@@ -83,7 +83,7 @@ impl Access {
     /// Reads and checks entries.
     ///
     /// # Errors
-    /// What is wrong with the first invalid one. The words have no part of a value.
+    /// What is wrong with the first invalid entry. The message has no part of a value.
     pub fn read<'a>(entries: impl IntoIterator<Item = (&'a String, &'a String)>) -> Result<Access, String> {
         let mut access = Access::default();
         for (key, value) in entries {

@@ -18,7 +18,8 @@ pub enum Host {
 }
 
 impl Host {
-    /// Whether a client at this address is meant. One with IPv4 has that address also on a port with IPv6.
+    /// Whether the host includes this client address. An IPv4 client matches by its IPv4 address, also on an
+    /// IPv6 port.
     pub fn contains(self, address: IpAddr) -> bool {
         match self {
             Host::Any => true,

@@ -1,4 +1,4 @@
-//! Users, access rules and quotas.
+//! Users, ACLs and quotas.
 
 mod entries;
 mod host;

@@ -11,11 +11,11 @@ use super::words::Rate;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Name {
-    /// This one.
+    /// Only this name.
     Is(String),
-    /// Each one that has no quota of its own.
+    /// Each name that has no quota of its own.
     Default,
-    /// It does not matter: all share the quota.
+    /// The name does not matter: all clients share the quota.
     Any,
 }
 
@@ -32,9 +32,9 @@ impl fmt::Display for Name {
 /// The clients that a quota is for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Entity {
-    /// Their user.
+    /// The user of the clients.
     pub user: Name,
-    /// Their client id.
+    /// The client id of the clients.
     pub client: Name,
 }
 
@@ -43,8 +43,8 @@ pub struct Entity {
 pub struct Quotas(pub BTreeMap<(Entity, Rate), f64>);
 
 impl Quotas {
-    /// The most exact quota for a client, and the clients that share it. The user counts before the client
-    /// id.
+    /// The most specific quota for a client, and the clients that share it. The user has priority over the
+    /// client id.
     pub fn find(&self, user: &str, client: &str, rate: Rate) -> Option<(Entity, f64)> {
         let names = |name: &str| [Name::Is(name.to_owned()), Name::Default, Name::Any];
         let mut entities = names(user)

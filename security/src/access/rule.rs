@@ -1,4 +1,4 @@
-//! One access rule, and what it is about.
+//! One ACL, and what it is about.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::host::Host;
 use super::words::{Operation, Pattern, Permission, ResourceKind};
 
-/// The name of the cluster in rules, as in Kafka.
+/// The name of the cluster in ACLs, as in Kafka.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 /// A resource of the kind topic whose name begins with this is a subject of the schema registry.
 pub const SUBJECT_PREFIX: &str = "subject:";
@@ -30,7 +30,7 @@ impl Principal {
         Principal { user: name.into(), groups: Vec::new(), has_unknown_groups: false }
     }
 
-    /// A client without a login.
+    /// The principal of a client that has not authenticated.
     pub fn anonymous() -> Principal {
         Principal::user("ANONYMOUS")
     }
@@ -98,7 +98,7 @@ impl fmt::Display for Resource<'_> {
 pub struct Rule {
     /// The kind of the resources.
     pub resource: ResourceKind,
-    /// Their name. A literal `*` means all.
+    /// The name of the resources. A literal `*` means all.
     pub name: String,
     /// How the name is compared.
     pub pattern: Pattern,
@@ -108,7 +108,7 @@ pub struct Rule {
     pub host: String,
     /// What the client does.
     pub operation: Operation,
-    /// Whether it may.
+    /// Whether the operation is allowed or denied.
     pub permission: Permission,
 }
 
@@ -127,7 +127,7 @@ impl Rule {
         }
     }
 
-    /// Whether the rule is about a resource of its kind with this name.
+    /// Whether the ACL is about a resource of its kind with this name.
     pub fn covers(&self, name: &str) -> bool {
         match self.pattern {
             Pattern::Literal => self.name == name || self.name == "*",
@@ -135,7 +135,7 @@ impl Rule {
         }
     }
 
-    /// Whether the rule is about this client. Addresses are compared, because they have several spellings.
+    /// Whether the ACL is about this client. Addresses are compared, because they have several spellings.
     pub(super) fn is_for(&self, principal: &Principal, address: IpAddr) -> bool {
         let may_be_member = principal.has_unknown_groups
             && self.permission == Permission::Deny
@@ -144,11 +144,11 @@ impl Rule {
             && (self.host == "*" || self.host.parse().is_ok_and(|host: Host| host.contains(address)))
     }
 
-    /// Checks that the principal and the host of a new rule can be those of a client. Stored rules need not
+    /// Checks that the principal and the host of a new ACL can be those of a client. Stored ACLs need not
     /// pass this, because earlier versions have taken any text.
     ///
     /// # Errors
-    /// Why the rule would never decide anything.
+    /// Why the ACL would never decide anything.
     pub fn check_clients(&self) -> Result<(), String> {
         self.host.parse::<Host>()?;
         match self.principal.split_once(':') {
@@ -161,7 +161,7 @@ impl Rule {
         }
     }
 
-    /// Checks the form of a new or a stored rule.
+    /// Checks the form of a new or a stored ACL.
     ///
     /// # Errors
     /// What is wrong with it.

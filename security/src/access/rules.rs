@@ -1,4 +1,4 @@
-//! Finds the rule that decides, as Kafka's StandardAuthorizer does.
+//! Finds the ACL that decides, as Kafka's StandardAuthorizer does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -7,27 +7,27 @@ use super::rule::{Principal, Resource, Rule, SUBJECT_PREFIX};
 use super::words::{Operation, Pattern, Permission, ResourceKind};
 use crate::platform::marks::mutant;
 
-/// All rules.
+/// All ACLs.
 #[derive(Debug, Default)]
 pub struct Rules {
     by_name: BTreeMap<String, Vec<Rule>>,
-    /// The lengths of the names of prefixed rules. A decision needs one look-up for each.
+    /// The lengths of the names of prefixed ACLs. A decision needs one look-up for each.
     prefix_lengths: BTreeSet<usize>,
 }
 
-/// What the rules say about an operation of a client.
+/// What the ACLs say about an operation of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision<'a> {
-    /// This rule decides.
+    /// This ACL decides.
     By(&'a Rule),
-    /// The resource has rules, but only for other clients or operations.
+    /// The resource has ACLs, but only for other clients or operations.
     NoMatch,
-    /// The resource has no rule at all.
+    /// The resource has no ACL at all.
     NoRule,
 }
 
 impl Rules {
-    /// Adds a rule.
+    /// Adds an ACL.
     pub fn add(&mut self, rule: Rule) {
         if rule.pattern == Pattern::Prefixed {
             self.prefix_lengths.insert(rule.name.len());
@@ -35,24 +35,25 @@ impl Rules {
         self.by_name.entry(rule.name.clone()).or_default().push(rule);
     }
 
-    /// Whether it has exactly this rule.
+    /// Whether the set has exactly this ACL.
     pub fn contains(&self, rule: &Rule) -> bool {
         self.by_name.get(&rule.name).is_some_and(|named| named.contains(rule))
     }
 
-    /// All rules, in the order of their names.
+    /// All ACLs, in the order of their names.
     pub fn iter(&self) -> impl Iterator<Item = &Rule> {
         self.by_name.values().flatten()
     }
 
-    /// A rule that denies wins over all that allow. Of those, one with the exact name comes first.
+    /// An ACL that denies wins over all that allow. Among those that allow, one with the exact name comes
+    /// first.
     pub fn decide(
         &self,
         (principal, address): (&Principal, IpAddr),
         operation: Operation,
         Resource(kind, name): Resource<'_>,
     ) -> Decision<'_> {
-        // A rule for the topics that begin with `sub` is not one for all subjects.
+        // An ACL for the topics that begin with `sub` does not apply to all subjects.
         let is_subject = kind == ResourceKind::Topic && name.starts_with(SUBJECT_PREFIX);
         let shortest = if is_subject { SUBJECT_PREFIX.len() } else { 0 };
         let prefixes =
@@ -72,7 +73,7 @@ impl Rules {
     }
 }
 
-/// A client that may use a resource may also describe it. A rule that denies implies nothing.
+/// A client that may use a resource may also describe it. An ACL that denies implies nothing.
 fn includes(rule: &Rule, operation: Operation) -> bool {
     use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
     match (rule.operation, operation) {

@@ -1,4 +1,4 @@
-//! The fixed words of rules and quotas. Their numbers are those of Kafka.
+//! The fixed words of ACLs and quotas. Their numbers are those of Kafka.
 
 use std::fmt;
 use std::str::FromStr;
@@ -64,7 +64,7 @@ words! {
         DescribeTokens = 14 "describe-tokens",
         TwoPhaseCommit = 15 "two-phase-commit",
     }
-    /// What a rule is about. Rules for the last two are stored, and no request needs them.
+    /// What an ACL is about. ACLs for the last two are stored, and no request needs them.
     ResourceKind {
         Topic = 2 "topic",
         Group = 3 "group",
@@ -73,12 +73,12 @@ words! {
         DelegationToken = 6 "delegation-token",
         User = 7 "user",
     }
-    /// Whether a rule has a whole name, or the beginning of names.
+    /// Whether an ACL has a whole name, or the beginning of names.
     Pattern {
         Literal = 3 "literal",
         Prefixed = 4 "prefixed",
     }
-    /// What a rule says.
+    /// What an ACL says.
     Permission {
         Deny = 2 "deny",
         Allow = 3 "allow",

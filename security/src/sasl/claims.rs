@@ -7,38 +7,38 @@ use super::mechanism::SaslError;
 use crate::platform::marks::mutant;
 use crate::tls::certificate::Thumbprint;
 
-/// The clocks of the issuer and of the broker may differ by so much.
+/// The clocks of the issuer and of the broker may differ by this much.
 const TOLERANCE_MS: i64 = 30_000;
 
 /// What a token must say. In the name of a claim, dots lead into objects, as in `realm_access.roles`.
 #[derive(Clone, Debug, Default)]
 pub struct Expected {
-    /// Its `iss`.
+    /// The token's `iss`.
     pub issuer: String,
-    /// One of its audiences.
+    /// An audience that the token must have.
     pub audience: String,
-    /// The claim with these, if it is not `aud`.
+    /// The claim with the audiences, if it is not `aud`.
     pub audience_claim: Option<String>,
-    /// The first of these claims that it has is the user. Empty: `sub`.
+    /// The first of these claims that the token has is the user. Empty: `sub`.
     pub user_claims: Vec<String>,
     /// The claim with the groups of the user.
     pub groups_claim: Option<String>,
-    /// An ID token is a login too.
+    /// An ID token is accepted for authentication too.
     pub takes_id_tokens: bool,
 }
 
 /// What a valid token says.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Claims {
-    /// Its user.
+    /// The token's user.
     pub user: String,
     /// The groups of the user, sorted.
     pub groups: Vec<String>,
     /// The user may have further groups, which the token does not name.
     pub has_unknown_groups: bool,
-    /// For how long it is valid, at least one second.
+    /// For how long the token is valid, at least one second.
     pub valid_ms: u64,
-    /// Only a client with this certificate may use it (RFC 8705).
+    /// Only a client with this certificate may use the token (RFC 8705).
     pub bound_to: Option<Thumbprint>,
 }
 
@@ -60,7 +60,7 @@ impl Expected {
         self.check_kind(claims)?;
         let (mut groups, has_unknown_groups) =
             self.groups_claim.as_ref().map(|name| groups_in(claims, name)).unwrap_or_default();
-        // Issuers do not promise an order, and a renewal compares them.
+        // Issuers do not promise an order, and a renewal compares the groups.
         groups.sort();
         let (user, bound_to) = (self.user_in(claims)?, certificate_in(claims)?);
         Ok(Claims { user, groups, has_unknown_groups, valid_ms: valid_ms.max(1_000) as u64, bound_to })

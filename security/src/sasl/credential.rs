@@ -92,17 +92,17 @@ pub struct Credential {
     pub rounds: u32,
     /// The salt.
     pub salt: Secret,
-    /// Those of the password, and perhaps of the one before it. Clients get a credential without them.
+    /// The keys of the password, and perhaps of the one before it. Clients get a credential without them.
     pub keys: Vec<Keys>,
 }
 
 impl Credential {
-    /// For a password, with a new salt.
+    /// Creates the credential of a password, with a new salt.
     pub fn new(hash: Hash, password: &[u8]) -> Credential {
         Credential::without_keys(random_text()).with_password(hash, password)
     }
 
-    /// For another password, with the same salt and rounds.
+    /// Creates the credential of another password, with the same salt and rounds.
     pub fn with_password(&self, hash: Hash, password: &[u8]) -> Credential {
         Credential::from_salted(
             hash,
@@ -112,15 +112,16 @@ impl Credential {
         )
     }
 
-    /// For a password that a client has salted.
+    /// Creates the credential of a password that a client has salted.
     pub fn from_salted(hash: Hash, salted: &[u8], salt: &[u8], rounds: u32) -> Credential {
         let (stored, server) = (hash.of(&hash.hmac(salted, "Client Key")), hash.hmac(salted, "Server Key"));
         let keys = vec![Keys { stored: Secret(stored), server: Secret(server), until_ms: None }];
         Credential { rounds, salt: Secret(salt.to_vec()), keys }
     }
 
-    /// For a user that does not exist. It has the same salt at each try, like one that does. Tools differ in
-    /// their salts and rounds, so it has the form of the credential that `like` picks for a number.
+    /// Creates a credential for a user that does not exist. It has the same salt at each try, like a real
+    /// one. Tools differ in their salts and rounds, so it has the form of the credential that `like` picks
+    /// for a number.
     pub fn of_unknown<'a>(
         hash: Hash,
         user: &str,
@@ -189,7 +190,7 @@ pub(super) fn random_text() -> String {
     letters(&random.expect("the kernel has random numbers").expose())
 }
 
-/// In the form that salts of Kafka's tools have. Another form would show which users exist.
+/// Encodes bytes in the form of the salts of Kafka's tools. Another form would show which users exist.
 fn letters(bytes: &[u8]) -> String {
     bytes.iter().take(25).filter_map(|byte| char::from_digit(u32::from(byte % 36), 36)).collect()
 }

@@ -96,7 +96,7 @@ impl KeySet {
     /// Checks a token.
     ///
     /// # Errors
-    /// Why it is not valid now.
+    /// Why the token is not valid now.
     pub fn verify(&self, token: &str, expected: &Expected, now_ms: i64) -> Result<Claims, SaslError> {
         let (signed, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
         let (header, claims) = signed.split_once('.').ok_or(MALFORMED)?;
@@ -121,7 +121,7 @@ impl KeySet {
 #[derive(Clone, Copy)]
 enum Algorithm {
     Rsa(&'static algorithms::RsaParameters),
-    /// With the name of its curve.
+    /// ECDSA, with the name of its curve.
     Ecdsa(&'static str, &'static algorithms::EcdsaVerificationAlgorithm),
     Es512,
     Ed25519,
@@ -146,7 +146,8 @@ impl Algorithm {
 }
 
 impl Key {
-    /// `None` for a key that is not understood, or not for signatures. It spoils no other (RFC 7517, 5).
+    /// `None` for a key that is not understood, or not for signatures. The other keys stay valid (RFC 7517,
+    /// 5).
     fn read(mut key: Value) -> Option<Key> {
         key.as_object_mut()?.retain(|_, field| !field.is_null());
         let key: Key = serde_json::from_value(key).ok()?;

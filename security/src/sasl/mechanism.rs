@@ -4,12 +4,12 @@ use std::str::FromStr;
 
 use super::credential::Hash;
 
-/// Why a login has failed. It is for the operator: a client learns no reason.
+/// Why authentication has failed. The text is for the operator: a client learns no reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct SaslError(pub &'static str);
 
-/// A way to log in.
+/// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {
     /// The client proves that it knows the password (RFC 5802).
@@ -21,11 +21,11 @@ pub enum Mechanism {
 }
 
 impl Mechanism {
-    /// All of them.
+    /// All mechanisms.
     pub const ALL: [Mechanism; 4] =
         [Self::Scram(Hash::Sha256), Self::Scram(Hash::Sha512), Self::Plain, Self::OauthBearer];
 
-    /// Its registered name.
+    /// The mechanism's registered name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Scram(Hash::Sha256) => "SCRAM-SHA-256",

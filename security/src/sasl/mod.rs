@@ -1,5 +1,5 @@
-//! The mechanisms for logins. Names and passwords are taken byte by byte, without SASLprep, as the clients of
-//! Kafka send them.
+//! The SASL mechanisms. Names and passwords are taken byte by byte, without SASLprep, as the clients of Kafka
+//! send them.
 
 #[cfg(feature = "server")]
 mod claims;

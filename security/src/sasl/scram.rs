@@ -89,7 +89,7 @@ impl Server {
     }
 }
 
-/// A client that logs in.
+/// A client that authenticates.
 #[derive(Debug)]
 pub struct Client {
     hash: Hash,
@@ -98,7 +98,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Begins a login.
+    /// Begins authentication.
     pub fn new(hash: Hash, user: &str) -> Client {
         let nonce = random_text();
         Client { hash, bare: format!("n={},r={nonce}", user.replace('=', "=3D").replace(',', "=2C")), nonce }

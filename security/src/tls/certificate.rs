@@ -34,7 +34,8 @@ pub fn thumbprint(der: &[u8]) -> Thumbprint {
     digest(&SHA256, der).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
-/// The subject as Java prints it (RFC 2253, the last part first), so that rules of Kafka fit.
+/// The subject as Java prints it (RFC 2253, the last part first), so that Kafka's ACLs and mapping rules
+/// match.
 pub fn subject(der: &[u8]) -> Option<String> {
     let (_, certificate) = parse_x509_certificate(der).ok()?;
     let parts = certificate
@@ -57,7 +58,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     Some(format!("{}=#{hex}", name.unwrap_or(&id)))
 }
 
-/// Older authorities write a name with `_` as T61String, and one with other letters as that or as BMPString.
+/// Older CAs write a name with `_` as T61String, and one with other letters as that or as BMPString.
 fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     let value = attribute.attr_value();
     match value.tag() {

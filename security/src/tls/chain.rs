@@ -1,4 +1,4 @@
-//! The way from a certificate up to its root, as far as a file has it.
+//! The chain from a certificate up to its root, as far as a file has it.
 //!
 //! Files also have certificates that no client needs, such as a CA beside its renewal. Those do not count.
 
@@ -19,9 +19,9 @@ pub struct Link {
     pub subject: String,
     /// When it is valid, in Unix milliseconds.
     pub validity_ms: RangeInclusive<i64>,
-    /// It is its own issuer.
+    /// The certificate is its own issuer.
     pub is_root: bool,
-    /// Its extended key usage allows a TLS server.
+    /// The certificate's extended key usage allows a TLS server.
     pub is_for_servers: bool,
     name: Name,
     issuer: Name,
@@ -84,8 +84,8 @@ fn names(certificate: &X509Certificate<'_>) -> (Name, Name) {
     (name, issuer)
 }
 
-/// The first certificate, its issuer, and so on. Of several issuers the one counts that is valid at `now_ms`,
-/// and then the one that ends last.
+/// The first certificate, its issuer, and so on. Among several issuers, it prefers one that is valid at
+/// `now_ms`, and then the one that expires last.
 pub fn chain<'a>(mut certificates: impl Iterator<Item = &'a [u8]>, now_ms: i64) -> Vec<Link> {
     let mut chain: Vec<Link> = certificates.next().and_then(Link::read).into_iter().collect();
     let mut rest: Vec<Link> = certificates.filter_map(Link::read).collect();
@@ -98,7 +98,7 @@ pub fn chain<'a>(mut certificates: impl Iterator<Item = &'a [u8]>, now_ms: i64) 
     chain
 }
 
-/// The CAs of a file, without those that it also has with a later end.
+/// The CAs of a file, without those that the file also has with a later expiry.
 pub fn authorities<'a>(certificates: impl Iterator<Item = &'a [u8]>) -> Vec<Link> {
     let all: Vec<Link> = certificates.filter_map(Link::read).collect();
     let is_renewed = |ca: &Link| {

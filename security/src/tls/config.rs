@@ -68,7 +68,7 @@ impl Identity {
     }
 }
 
-/// The authorities whose certificates are trusted.
+/// The CAs whose certificates are trusted.
 #[derive(Clone, Debug)]
 pub struct Authorities {
     store: Arc<RootCertStore>,
@@ -93,14 +93,14 @@ impl Authorities {
         }
     }
 
-    /// Those of the operating system, or those that `SSL_CERT_FILE` or `SSL_CERT_DIR` names. `warn` is called
-    /// if that file cannot be used.
+    /// Reads the CAs of the operating system, or the CAs that `SSL_CERT_FILE` or `SSL_CERT_DIR` names. `warn`
+    /// is called if that file cannot be used.
     ///
     /// # Errors
     /// If none can be used.
     pub fn of_system(warn: impl FnOnce(String)) -> Result<Authorities, TlsError> {
         let mut found = rustls_native_certs::load_native_certs();
-        // That crate passes over a file with a byte order mark, and over an empty one.
+        // `rustls_native_certs` ignores a file with a byte order mark, and an empty file.
         if let Some(path) = std::env::var_os("SSL_CERT_FILE") {
             let file = std::fs::read(&path).map_err(|error| TlsError::new(error.to_string()));
             match file.and_then(|file| certificates(&file)) {
@@ -119,7 +119,7 @@ impl Authorities {
         })
     }
 
-    /// Whether one authority is in both.
+    /// Whether a CA is in both sets.
     pub fn overlaps(&self, other: &Authorities) -> bool {
         self.store.roots.iter().any(|one| contains(&other.store, one))
     }
@@ -129,8 +129,8 @@ impl Authorities {
         self.certificates.iter().map(|certificate| &certificate[..])
     }
 
-    /// Trusts the same, except for certificates that come from the CAs of another port. That matters if one
-    /// root is above both. It holds for [`Acceptor::new`] and [`Connector::for_nodes`].
+    /// Trusts the same CAs, except for certificates that come from the CAs of another port. That matters if
+    /// one root is above both. It holds for [`Acceptor::new`] and [`Connector::for_nodes`].
     #[must_use]
     pub fn apart_from<'a>(&self, others: impl IntoIterator<Item = &'a Authorities>) -> Authorities {
         let others = others.into_iter().flat_map(|other| &other.store.roots);
@@ -160,7 +160,7 @@ pub struct Acceptor {
 }
 
 impl Acceptor {
-    /// `clients` has the authorities for certificates of clients, and whether each client needs one.
+    /// `clients` has the CAs for certificates of clients, and whether each client needs one.
     pub fn new(own: &Identity, clients: Option<(&Authorities, bool)>) -> Acceptor {
         let verifier = clients.map(|(trusted, is_required)| trusted.client_verifier(is_required));
         Acceptor { provider: provider(), own: own.resolver(), verifier }
@@ -204,7 +204,7 @@ impl Acceptor {
 pub struct Connector(Arc<ClientConfig>);
 
 impl Connector {
-    /// Trusts these authorities, and shows `own` if the other side asks for a certificate.
+    /// Trusts these CAs, and shows `own` if the other side asks for a certificate.
     pub fn new(trusted: &Authorities, own: Option<&Identity>) -> Connector {
         let config = ClientConfig::builder_with_details(provider(), Arc::new(Clock))
             .with_safe_default_protocol_versions()

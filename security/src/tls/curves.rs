@@ -1,4 +1,5 @@
-//! What Kafka takes and `ring` lacks: keys of P-521, and ECDSA with SHA-512. These come from RustCrypto.
+//! The algorithms that Kafka accepts and `ring` lacks: keys of P-521, and ECDSA with SHA-512. These come from
+//! RustCrypto.
 
 use std::sync::{Arc, OnceLock};
 
@@ -35,7 +36,7 @@ const fn with_sha512(curve: AlgorithmIdentifier) -> Ecdsa {
     }
 }
 
-/// TLS 1.3 uses only the first one of a scheme.
+/// TLS 1.3 uses only the first algorithm of a scheme.
 static FURTHER: [Ecdsa; 5] = [
     with_sha512(alg_id::ECDSA_P521),
     with_sha512(alg_id::ECDSA_P384),

@@ -46,7 +46,7 @@ pub(super) fn certified_key(
     })
 }
 
-/// Whether a certificate has the subject of another one in it, as it has that of its issuer.
+/// Whether a certificate contains the subject of `other`, as it does if `other` is its issuer.
 fn names(certificate: &CertificateDer<'_>, other: &CertificateDer<'_>) -> bool {
     let mut read = RootCertStore::empty();
     let Ok(()) = read.add(other.clone()) else { return false };
@@ -66,7 +66,7 @@ fn with_public_part(
     key: &PrivateKeyDer<'_>,
     certificate: &CertificateDer<'_>,
 ) -> Option<PrivateKeyDer<'static>> {
-    // That of P-256 or P-384.
+    // The length of a secret of P-256 or P-384.
     let secret = ec_secret(key.secret_der(), &[32, 48])?;
     let point_bytes = 1 + 2 * secret.len() as u8;
     let public = ParsedCertificate::try_from(certificate).ok()?.subject_public_key_info();

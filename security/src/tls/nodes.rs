@@ -1,7 +1,7 @@
-//! Verifies the certificate of another node of the cluster by its authority, and not by its name.
+//! Verifies the certificate of another node of the cluster by its CA, and not by its name.
 //!
-//! That authority signs only nodes, and a node that accepts a connection cannot check a name either. So names
-//! would keep no one out, and nodes could not move to other addresses.
+//! That CA signs only nodes, and a node that accepts a connection cannot check a name either. So names would
+//! keep no one out, and nodes could not move to other addresses.
 
 use std::sync::Arc;
 

@@ -78,7 +78,8 @@ impl From<Error> for TlsError {
             Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure) => {
                 "its certificate comes from the CA of the other port: nodes need one of --peer-ca, and clients one of --tls-ca"
             }
-            // Their own words have the present time, so each attempt would be a new line in the log.
+            // The messages of these errors contain the current time, so each attempt would be a new line in
+            // the log.
             Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => {
                 "its certificate has expired"
             }
