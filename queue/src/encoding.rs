@@ -17,7 +17,7 @@ const PARKED: u8 = 6;
 /// Why an update cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Unreadable {
-    /// It has this version.
+    /// The update has this version.
     #[error("a newer version of Ringlog has written it, in format {0}")]
     Newer(u8),
     /// No version has written these bytes.
@@ -26,7 +26,7 @@ pub enum Unreadable {
 }
 
 impl Update {
-    /// Its bytes, for a leader in this epoch.
+    /// Encodes the update, for a leader in this epoch.
     pub fn encode(&self, leader_epoch: i32) -> Vec<u8> {
         let mut out = vec![VERSION, self.is_snapshot.into()];
         out.extend(leader_epoch.to_le_bytes());

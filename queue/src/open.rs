@@ -27,12 +27,12 @@ pub(crate) enum State {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Record {
     pub state: State,
-    /// With the present delivery, if it is out.
+    /// The number of deliveries, including the current one if the record is out.
     pub deliveries: u32,
-    /// The hash of its key, in key order.
+    /// The hash of the record's key, if the queue has key order.
     pub key: Option<u64>,
     pub is_suspect: bool,
-    /// Its last change is not committed yet.
+    /// The record's last change is not committed yet.
     pub is_unsaved: bool,
 }
 
@@ -50,7 +50,7 @@ impl Record {
         Record { state, deliveries, key, is_suspect, is_unsaved: false }
     }
 
-    /// What the next leader must know about it.
+    /// What the next leader must know about the record.
     pub fn stored(&self) -> Option<Stored> {
         let Record { deliveries, is_suspect, .. } = *self;
         let ready = |deliveries| (deliveries > 0).then_some(Stored::Ready { deliveries, is_suspect });
@@ -67,7 +67,8 @@ impl Record {
 #[derive(Debug, Default)]
 pub(crate) struct Open {
     records: BTreeMap<i64, Record>,
-    /// The ready records that are saved and the first of their key: those that are no suspects, and the rest.
+    /// The ready records that are saved and the first of their key. Suspects are in `suspects`, the others in
+    /// `ready`.
     ready: BTreeSet<i64>,
     suspects: BTreeSet<i64>,
     /// The records that are out: by the end of their lock, and by worker.
@@ -156,7 +157,7 @@ impl Open {
         self.index(offset, &record, true);
     }
 
-    /// As `insert`, for a record before other open ones. Those of its key wait for it again.
+    /// As `insert`, for a record before other open ones. Later records with its key wait for it again.
     pub fn insert_earlier(&mut self, offset: i64, record: Record) {
         let next =
             record.key.and_then(|key| self.first_of_key(key)).filter(|next| self.records.contains_key(next));
@@ -181,7 +182,7 @@ impl Open {
         after
     }
 
-    /// Removes an open record. Later ones of its key go on waiting until `free_key`.
+    /// Removes an open record. Later records with its key still wait until `free_key`.
     pub fn remove(&mut self, offset: i64) -> Record {
         let record = self.records.remove(&offset).expect("the record is open");
         self.index(offset, &record, false);
@@ -189,7 +190,7 @@ impl Open {
         record
     }
 
-    /// Lets the next record of a key go.
+    /// Lets the next record of a key be delivered.
     pub fn free_key(&mut self, key: u64, offset: i64) {
         self.keys.remove(&(key, offset));
         if let Some(next) = self.first_of_key(key).filter(|next| self.records.contains_key(next)) {

@@ -16,15 +16,15 @@ use std::collections::BTreeSet;
 
 use crate::encoding::{Fields, Unreadable, VERSION};
 
-/// With so many steps, no more records are read until the due ones are moved. That joins the steps.
+/// With this many steps, no more records are read until the due ones are moved. That joins the steps.
 const MAX_STEPS: usize = 64;
 
 /// A record in the schedule log. Records are moved in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Waiting {
-    /// Its due time, in Unix milliseconds.
+    /// The record's due time, in Unix milliseconds.
     pub due_ms: i64,
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
 }
 
@@ -44,7 +44,7 @@ pub enum Target {
     Schedule,
 }
 
-/// A batch that may be in its log or not.
+/// A batch that may or may not be in its target log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
     /// A random number.
@@ -187,7 +187,7 @@ impl Schedule {
 }
 
 impl Progress {
-    /// Its bytes, for a leader in this epoch. `docs/on_disk.md` describes them.
+    /// Encodes the progress, for a leader in this epoch. `docs/on_disk.md` describes them.
     pub fn encode(&self, leader_epoch: i32) -> Vec<u8> {
         let mut out = vec![VERSION];
         out.extend(leader_epoch.to_le_bytes());
@@ -201,7 +201,7 @@ impl Progress {
         out
     }
 
-    /// Reads it, and the epoch of its leader.
+    /// Reads a progress, and the epoch of its leader.
     ///
     /// # Errors
     /// If this version cannot read it. The caller must not skip it: records would be moved twice.

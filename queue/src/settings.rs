@@ -19,11 +19,12 @@ pub enum Order {
 /// The limits of a queue in one partition. They may change at any time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// No new record is read while so many are open, without the delayed ones. No more are out at a time.
+    /// No new record is read while this many are open, without the delayed ones. At most this many are out at
+    /// a time.
     pub window: usize,
     /// The most records that are delayed.
     pub delayed: usize,
-    /// A record that returns after so many deliveries is dead.
+    /// A record that returns after this many deliveries is dead.
     pub deliveries: Option<u32>,
 }
 

@@ -11,49 +11,49 @@ use crate::spans::Spans;
 /// Why a record is dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// A worker has rejected it.
+    /// A worker has rejected the record.
     Rejected,
-    /// It has returned from its last delivery.
+    /// The record has returned from its last delivery.
     DeliveryLimit,
 }
 
 /// The state of a record in the state log. A record without one is ready for its first delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stored {
-    /// It has returned from a worker.
+    /// The record has returned from a worker.
     Ready {
-        /// How often it was delivered.
+        /// How often the record was delivered.
         deliveries: u32,
-        /// It may be the reason why workers fail: see [`Queue::take`](crate::Queue::take).
+        /// The record may be the reason why workers fail: see [`Queue::take`](crate::Queue::take).
         is_suspect: bool,
     },
-    /// It is delivered again later.
+    /// The record is delivered again later.
     Delayed {
-        /// How often it was delivered.
+        /// How often the record was delivered.
         deliveries: u32,
         /// Not before this time, in Unix milliseconds.
         due_ms: i64,
     },
-    /// Its dead letter may not have been stored yet.
+    /// The record's dead letter may not have been stored yet.
     Archiving {
-        /// How often it was delivered.
+        /// How often the record was delivered.
         deliveries: u32,
-        /// Why it is dead.
+        /// Why the record is dead.
         cause: Cause,
     },
-    /// It has its dead letter, and its key waits for a person.
+    /// The record has its dead letter, and its key waits for a person.
     Parked {
-        /// How often it was delivered.
+        /// How often the record was delivered.
         deliveries: u32,
     },
-    /// It is never delivered again, or the offset has no record.
+    /// The record is never delivered again, or the offset has no record.
     Done,
 }
 
 /// One record of the state log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Update {
-    /// It replaces all earlier updates of its queue.
+    /// The update replaces all earlier updates of its queue.
     pub is_snapshot: bool,
     /// All records before this offset are done.
     pub start: i64,

@@ -38,7 +38,7 @@ use crate::settings::{Limits, Order};
 use crate::spans::Spans;
 use crate::stored::{Restored, Stored};
 
-/// The number of an update. Those of one [`Queue`] count from 1.
+/// The number of an update. The updates of one [`Queue`] count from 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(u64);
 
@@ -47,15 +47,15 @@ pub struct Ticket(u64);
 pub struct Counts {
     /// All records in memory: the others here, and those that wait for their key or for a commit.
     pub open: usize,
-    /// A worker can take them.
+    /// The records that a worker can take.
     pub ready: usize,
-    /// Workers have them.
+    /// The records that workers have.
     pub out: usize,
-    /// They wait for their due time.
+    /// The records that wait for their due time.
     pub delayed: usize,
-    /// They wait for their dead letter.
+    /// The records that wait for their dead letter.
     pub archiving: usize,
-    /// They are dead, and their keys wait for a person.
+    /// The dead records whose keys wait for a person.
     pub parked: usize,
 }
 
@@ -64,11 +64,11 @@ pub struct Counts {
 pub struct Totals {
     /// Deliveries that a worker has acknowledged.
     pub acknowledged: u64,
-    /// Those that it has released, or whose lock has ended.
+    /// Deliveries that a worker has released, or whose lock has ended.
     pub released: u64,
-    /// Those that it wants again after a delay.
+    /// Deliveries that a worker wants again after a delay.
     pub retried: u64,
-    /// Those that it has rejected.
+    /// Deliveries that a worker has rejected.
     pub rejected: u64,
     /// Deliveries after the first one.
     pub redelivered: u64,
@@ -104,7 +104,7 @@ pub struct Queue {
     last_update: Ticket,
     committed: Ticket,
     after_commit: VecDeque<(Ticket, AfterCommit)>,
-    /// The number of `FreeKey` among those.
+    /// The number of `FreeKey` entries that wait for a commit.
     keys_to_free: usize,
     totals: Totals,
 }

@@ -10,15 +10,15 @@ use crate::stored::Stored;
 /// Why a dead record cannot be changed now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NotNow {
-    /// Its last change is not committed.
+    /// The record's last change is not committed.
     #[error("the record at offset {0} is still being settled; try again")]
     Busy(i64),
-    /// Its dead letter is not stored yet. That can last, so the words say where to look.
+    /// The record's dead letter is not stored yet. That can take long, so the message says where to look.
     #[error(
         "the dead letter of the record at offset {0} is not stored yet; try again, and if that lasts, `ringlog group describe` says why"
     )]
     Archiving(i64),
-    /// The queue has the most records in memory.
+    /// The queue has reached its limit of records in memory.
     #[error("too many records of the partition wait for a worker; start one, and try again")]
     Full,
 }

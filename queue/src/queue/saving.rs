@@ -49,7 +49,7 @@ impl Queue {
         self.committed = self.committed.max(ticket);
         while let Some((_, next)) = self.after_commit.pop_front_if(|(needed, _)| *needed <= ticket) {
             match next {
-                // Retention may have removed it meanwhile.
+                // Retention may have removed the record meanwhile.
                 AfterCommit::Saved(offset) if self.open.get(offset).is_none() => {}
                 AfterCommit::Saved(offset) => {
                     _ = self.open.change(offset, |record| record.is_unsaved = false)

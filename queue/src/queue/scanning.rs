@@ -13,9 +13,10 @@ use crate::stored::Stored;
 /// A record of the log that workers may get.
 #[derive(Clone, Copy, Debug)]
 pub struct Found {
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
-    /// A hash of its key. Records with equal hashes keep their order, and those without a key have none.
+    /// A hash of the record's key. Records with equal hashes keep their order, and those without a key have
+    /// none.
     pub key: Option<u64>,
 }
 
@@ -32,7 +33,7 @@ impl Queue {
     }
 
     /// The log has exactly these records at these offsets. The other offsets are done: markers, aborted
-    /// records, and those that compaction has removed. It stops when the window is full.
+    /// records, and those that compaction has removed. The scan stops when the window is full.
     ///
     /// # Panics
     /// If `offsets` begins after the wanted offset. Report retention by [`Queue::log_starts_at`] first.

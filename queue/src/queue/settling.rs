@@ -16,28 +16,28 @@ use crate::stored::Cause;
 /// What a worker says about a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done.
+    /// The record is done.
     Acknowledge,
-    /// Deliver it again, to any worker.
+    /// Deliver the record again, to any worker.
     Release,
-    /// Deliver it again after so many milliseconds.
+    /// Deliver the record again after this many milliseconds.
     RetryAfter(u64),
-    /// It is dead.
+    /// The record is dead.
     Reject,
-    /// The worker has not looked at it, so this delivery does not count.
+    /// The worker has not looked at the record, so this delivery does not count.
     Unread,
-    /// The worker needs it for so many milliseconds from now on.
+    /// The worker needs the record for this many milliseconds from now on.
     Extend(u64),
 }
 
 /// The outcome of some records.
 #[derive(Clone, Debug)]
 pub struct Settlement {
-    /// Their offsets.
+    /// The offsets of the records.
     pub offsets: Range<i64>,
     /// The delivery that is meant. With `None`, it is the worker's newest: Kafka's clients name none.
     pub deliveries: Option<u32>,
-    /// What became of them.
+    /// The outcome of all these records.
     pub outcome: Outcome,
 }
 
@@ -60,11 +60,11 @@ pub enum Refused {
 /// A dead record whose dead letter must be stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Letter {
-    /// Its offset. The log may not have it any more.
+    /// The record's offset. The log may not have it any more.
     pub offset: i64,
-    /// How often it was delivered.
+    /// How often the record was delivered.
     pub deliveries: u32,
-    /// Why it is dead.
+    /// Why the record is dead.
     pub cause: Cause,
 }
 

@@ -9,7 +9,8 @@ use crate::settings::{MAX_LOCK_MS, Now};
 /// Records that a worker has got.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
-    /// Their offsets. Compaction may have removed some since they were read: settle those as done.
+    /// The offsets of the records. Compaction may have removed some since they were read: settle those as
+    /// done.
     pub offsets: Range<i64>,
     /// The number of this delivery, from 1.
     pub deliveries: u32,
@@ -30,7 +31,7 @@ impl Queue {
     ///
     /// A record that crashes its worker uses up a delivery of all records that the worker has. So one that
     /// has returned from half of its deliveries is a *suspect*: it is delivered alone, and a worker has at
-    /// most one. A record that a worker has delayed is none, because that worker has survived it.
+    /// most one. A record that a worker has delayed is no suspect, because that worker has survived it.
     pub fn take(&mut self, worker: Worker, most: usize, lock_ms: u64, now: Now) -> Vec<Piece> {
         let suspect = self.open.first_suspect_for(worker);
         let most = if suspect.is_some() { most.min(1) } else { most };
