@@ -22,7 +22,7 @@ use crate::evidence::Evidence;
 use crate::plan::{Death, KilledStart, Sizes};
 use crate::secured;
 
-/// The data folder of every broker.
+/// The data directory of every broker.
 pub const DATA_DIR: &str = "/data";
 /// The port of every broker.
 pub const PORT: u16 = 7171;
@@ -267,7 +267,7 @@ impl Broker {
         result
     }
 
-    /// Checks the data folder between two lives, like `ringlog check`. The error describes the damage.
+    /// Checks the data directory between two lives, like `ringlog check`. The error describes the damage.
     pub async fn check(&self) -> Result<(), String> {
         let life = Rc::new(Life::default());
         let checked = Rc::clone(&life);
@@ -333,7 +333,7 @@ fn found(summary: &StartSummary) -> Found {
     Found { damage: damage.collect(), quarantined: quarantined.copied().collect(), evidence }
 }
 
-/// Checks the data folder, if it exists.
+/// Checks the data directory, if it exists.
 async fn look() -> Result<(), String> {
     let found = match check::check(Path::new(DATA_DIR), &mut |_| ()).await {
         Ok(found) => found,

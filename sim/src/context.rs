@@ -22,7 +22,7 @@ const DEFAULT_DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 pub struct LiveTopic {
     /// The topic as it was created.
     pub made: TopicMade,
-    /// Its number in the plan.
+    /// The topic's number in the plan.
     pub number: usize,
     /// How many partitions it has.
     pub partitions: u32,

@@ -36,9 +36,10 @@ impl fmt::Display for Place {
 pub struct TopicMade {
     /// The broker that has it.
     pub node: Node,
-    /// Its id. Each data folder begins at another one, so topics of different brokers have different ids.
+    /// The topic's id. Each data directory begins at another one, so topics of different brokers have
+    /// different ids.
     pub id: u64,
-    /// Its name.
+    /// The topic's name.
     pub name: String,
     /// Whether records may be read before they are on stable storage.
     pub volatile: bool,
@@ -60,9 +61,9 @@ impl TopicMade {
 /// A segment that was removed from the beginning of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentGone {
-    /// Its partition.
+    /// The segment's partition.
     pub place: Place,
-    /// Its first offset.
+    /// The segment's first offset.
     pub base: i64,
     /// The first offset of the segment after it.
     pub next: i64,
@@ -118,7 +119,7 @@ pub struct Dump {
 /// A batch as it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredBatch {
-    /// Its first offset.
+    /// The batch's first offset.
     pub base_offset: i64,
     /// The offset after its last record.
     pub next_offset: i64,
@@ -162,7 +163,7 @@ pub enum Event {
     Made(TopicMade),
     /// While at most one broker of a cluster failed, a record was acknowledged and read.
     Exchanged {
-        /// Its partition.
+        /// The record's partition.
         place: Place,
         /// The time since it was sent.
         took: Nanos,
@@ -295,11 +296,11 @@ pub enum Event {
     },
     /// A record is sent to the compacted topic.
     Putting(Put),
-    /// It is acknowledged.
+    /// A record of the compacted topic is acknowledged.
     PutAcked {
         /// The number of the record.
         version: u32,
-        /// Its offset.
+        /// The record's offset.
         offset: i64,
     },
     /// The transaction of this record is aborted.
@@ -336,7 +337,7 @@ pub enum Event {
     Down {
         /// The broker.
         node: Node,
-        /// It stopped normally, without an error.
+        /// The broker stopped normally, without an error.
         in_order: bool,
     },
     /// A client's machine was killed, so the outcomes of its producers' records stay unknown.
@@ -361,7 +362,7 @@ pub enum Event {
 /// A transaction of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transacted {
-    /// Its number, unique in the run.
+    /// The transaction's number, unique in the run.
     pub number: u32,
     /// Where its records are.
     pub spots: Vec<Spot>,
@@ -400,13 +401,13 @@ pub struct TransactionRecord {
 /// A record of the compacted topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Put {
-    /// Its number, unique in the run.
+    /// The record's number, unique in the run.
     pub version: u32,
-    /// Its key.
+    /// The record's key.
     pub key: u64,
-    /// Its partition.
+    /// The record's partition.
     pub partition: u32,
-    /// It has no value: the key is deleted.
+    /// The record is a tombstone: the key is deleted.
     pub is_deletion: bool,
 }
 
@@ -444,11 +445,11 @@ pub enum Task {
 /// What a worker says about a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It is done.
+    /// The record is done.
     Acknowledged,
-    /// It is to come again.
+    /// The record is to be delivered again.
     Retried,
-    /// It is dead.
+    /// The record is dead.
     Rejected,
 }
 
@@ -466,13 +467,13 @@ impl Fate {
 /// A task in its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// Its partition and its offset.
+    /// The record's partition and its offset.
     pub record: (u32, i64),
-    /// Its number, which is unique in the run.
+    /// The record's number, which is unique in the run.
     pub number: u32,
-    /// Its key.
+    /// The record's key.
     pub key: u32,
-    /// Its timestamp is not before its due time.
+    /// The record's timestamp is not before its due time.
     pub is_dated: bool,
 }
 

@@ -78,7 +78,7 @@ impl Invariant {
         Invariant::InTime,
     ];
 
-    /// Its name.
+    /// The invariant's name.
     pub fn name(self) -> &'static str {
         match self {
             Invariant::Acked => "1 acked",

@@ -91,7 +91,7 @@ impl Scenario {
         true
     }
 
-    /// Checks the data folder after a life. On a reliable disk there must be no damage, however the life
+    /// Checks the data directory after a life. On a reliable disk there must be no damage, however the life
     /// ended.
     pub async fn check(&self, broker: &Broker) -> bool {
         match broker.check().await {

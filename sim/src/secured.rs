@@ -17,7 +17,7 @@ const LOGIN_LIFETIME: Duration = Duration::from_secs(30);
 static FOR_CLIENTS: LazyLock<Authority> = LazyLock::new(|| Authority::new("clients"));
 static FOR_NODES: LazyLock<Authority> = LazyLock::new(|| Authority::new("nodes"));
 
-/// The settings of a plan's brokers. Clients need no login, and a resource without ACLs is open.
+/// The settings of a plan's brokers. Clients need no authentication, and a resource without ACLs is open.
 pub fn config_of(plan: &Plan) -> SecurityConfig {
     let with_acls = SecurityConfig {
         admin_password_file: Some("/admin.password".into()),

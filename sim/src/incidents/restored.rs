@@ -21,7 +21,8 @@ use crate::random::Rng;
 use crate::workloads::connect;
 
 const TOPIC: &str = "restored";
-/// It stands before and after the 16 digits of a value, so that one pass over a file finds all values.
+/// The separator stands before and after the 16 digits of a value, so that one pass over a file finds all
+/// values.
 const SEPARATOR: char = '#';
 /// In this time, running brokers elect leaders, and compare and cut their logs.
 const SETTLED_WITHIN: Duration = Duration::from_secs(15);

@@ -15,7 +15,7 @@ use crate::random::Rng;
 
 /// The topic of these clients.
 pub const SETTINGS: &str = "settings";
-/// Its partitions.
+/// The number of partitions of the compacted topic.
 pub const PARTITIONS: u32 = 2;
 /// The number of keys that a writer uses at a time. After about so many records it uses others, so that the
 /// last record of a key is often that of an aborted transaction, or a deletion.

@@ -78,7 +78,7 @@ struct Member<'a> {
     context: &'a Context,
     client: GroupClient<'a>,
     id: &'a str,
-    /// Its number in the history.
+    /// The member's number in the history.
     number: u32,
     epoch: i32,
     /// The ids of the topics, as Kafka has them.

@@ -59,9 +59,9 @@ struct Producer<'a> {
     context: &'a Context,
     topic: &'a LiveTopic,
     place: Place,
-    /// Its number in the history.
+    /// The producer's number in the history.
     number: u32,
-    /// Its id and epoch at the broker.
+    /// The producer's id and epoch at the broker.
     stamp: Option<ProducerStamp>,
     /// The sequence number of its next record.
     next: u32,

@@ -1,4 +1,4 @@
-//! An operator denies the services some rights, and gives them back.
+//! An operator denies the services some permissions, and gives them back.
 //!
 //! Without ACLs, their topic and their group are open. An ACL that denies closes its resource completely,
 //! unless a second one allows the rest.
@@ -40,7 +40,7 @@ pub async fn deny_reading(services: &Services) {
     repeat(async || services.client.admin().add_rules(&all_but(READ_JOBS)).await).await;
 }
 
-/// Gives all rights back. Only for the time after the faults.
+/// Gives all permissions back. Only for the time after the faults.
 pub async fn allow_all(services: Services) {
     sleep(KNOWN_WITHIN).await;
     remove_all(&services).await;

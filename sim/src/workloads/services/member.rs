@@ -108,7 +108,7 @@ struct Member {
     consumer: GroupConsumer,
     /// Each record gets a task of its own, which marks it.
     has_workers: bool,
-    /// They end with the member, as in a process that ends.
+    /// The tasks end with the member, as in a process that ends.
     tasks: Vec<Task<()>>,
     rng: Rng,
 }

@@ -10,7 +10,7 @@ use crate::random::Rng;
 
 /// The topic of these clients.
 pub const JOBS: &str = "jobs";
-/// Their consumer group.
+/// The consumer group of the services.
 pub const GROUP: &str = "services";
 /// The partitions of the topic.
 pub const PARTITIONS: u32 = 4;
