@@ -92,7 +92,7 @@ pub struct Environment {
     pub cpus: u64,
     /// Memory of the machine, in bytes.
     pub memory_bytes: u64,
-    /// File system of the broker's data folder, if the broker is on this machine and the folder is known.
+    /// File system of the broker's data directory, if the broker is on this machine and the folder is known.
     pub filesystem: Option<String>,
     /// The disk of that file system, such as `/dev/sda1`.
     #[serde(default)]
@@ -110,13 +110,13 @@ pub struct Environment {
 pub struct Target {
     /// Name of the product.
     pub name: String,
-    /// Its version, as reported by itself.
+    /// The version that the product reports.
     pub version: String,
     /// The address that was used.
     pub address: String,
     /// What an acknowledgement meant in this run. Only runs of one class can be compared.
     pub ack_class: AckClass,
-    /// Its settings that affect the figures.
+    /// The product's settings that affect the figures.
     pub settings: BTreeMap<String, serde_json::Value>,
 }
 
@@ -149,11 +149,11 @@ impl Verification {
 /// A part of a run with a constant load.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Phase {
-    /// Its name, such as "run", "catch-up" or the rate of a sweep's step.
+    /// The phase's name, such as "run", "catch-up" or the rate of a sweep's step.
     pub label: String,
     /// The rate of the schedule, in records per second. `None` without a schedule.
     pub offered_per_second: Option<f64>,
-    /// Its length in seconds, without the warm-up.
+    /// The phase's length in seconds, without the warm-up.
     pub seconds: f64,
     /// Records handed to the client.
     pub sent: u64,
@@ -237,9 +237,10 @@ impl Cpu {
 /// One second of a phase.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Interval {
-    /// Its start, in seconds since [`RunResult::started`], so that all phases of a run have one time axis.
+    /// The interval's start, in seconds since [`RunResult::started`], so that all phases of a run have one
+    /// time axis.
     pub at_seconds: f64,
-    /// Its length in seconds. The last interval of a phase may be shorter than the others.
+    /// The interval's length in seconds. The last interval of a phase may be shorter than the others.
     #[serde(default = "one_second")]
     pub seconds: f64,
     /// Records handed to the client.
@@ -407,7 +408,7 @@ pub enum ResultError {
         /// What is wrong with it.
         detail: String,
     },
-    /// It was written by another version.
+    /// The result was written by another version.
     #[error(
         "{} has schema {found}, this ringlog-loadgen reads schema {SCHEMA}: \
          use the version that wrote it, or measure again",

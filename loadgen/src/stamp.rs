@@ -24,7 +24,7 @@ pub struct Stamp {
     pub producer: u32,
     /// The partition to which it was sent.
     pub partition: u32,
-    /// Its number among the records of this producer and partition, from 0.
+    /// The record's number among the records of this producer and partition, from 0.
     pub sequence: u64,
     /// When it was due.
     pub due_ns: u64,
@@ -33,7 +33,7 @@ pub struct Stamp {
 /// Why a record has no valid stamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BadStamp {
-    /// It does not begin with a stamp: it is another program's record, or is damaged.
+    /// The value does not begin with a stamp: the record is from another program, or is corrupt.
     NotStamped,
     /// The checksum is wrong. The argument is the stamp as it was read.
     Damaged(Stamp),

@@ -86,22 +86,22 @@ pub trait Subscriber: 'static {
 /// A record to be published.
 #[derive(Clone, Debug)]
 pub struct Outgoing {
-    /// Its partition. `None`: the client chooses one by the key.
+    /// The record's partition. `None`: the client chooses one by the key.
     pub partition: Option<u32>,
-    /// Its key.
+    /// The record's key.
     pub key: Option<Bytes>,
-    /// Its value, which begins with a stamp.
+    /// The record's value, which begins with a stamp.
     pub value: Bytes,
 }
 
 /// A record that was received.
 #[derive(Clone, Debug)]
 pub struct Incoming {
-    /// Its partition.
+    /// The record's partition.
     pub partition: u32,
-    /// Its offset. The offsets of a partition increase, and may have gaps.
+    /// The record's offset. The offsets of a partition increase, and may have gaps.
     pub offset: u64,
-    /// Its value.
+    /// The record's value.
     pub value: Bytes,
 }
 

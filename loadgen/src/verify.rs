@@ -1,4 +1,4 @@
-//! Verifies the records by their stamps: finds lost, doubled, reordered and damaged ones.
+//! Verifies the records by their stamps: finds lost, duplicated, reordered and corrupt ones.
 //!
 //! Producers have an [`Account`] of the records that they sent to each partition, consumers a [`Ledger`] of
 //! the records that they received. Without problems, both are small: the next sequence, and ranges of

@@ -26,7 +26,7 @@ use args::{ConsumerArgs, LengthArgs, LoadArgs, RunArgs};
 use session::Session;
 use sweep::SweepArgs;
 
-/// The run failed or is incomplete, or a record was lost, doubled, reordered or damaged.
+/// The run failed or is incomplete, or a record was lost, duplicated, reordered or corrupt.
 const FAILED: u8 = 1;
 /// The command line is wrong. Clap uses the same code.
 const USAGE: u8 = 2;

@@ -15,7 +15,7 @@ const MAX_ERRORS: usize = 50;
 /// One second of one worker, or of all workers.
 #[derive(Clone, Debug)]
 pub struct Bucket {
-    /// Its number, from 0 at the end of the warm-up.
+    /// The number of this second, from 0 at the end of the warm-up.
     pub index: u64,
     /// Records admitted by the client.
     pub sent: u64,

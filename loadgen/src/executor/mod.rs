@@ -111,7 +111,7 @@ pub struct Spawned<T> {
 }
 
 impl<T> Spawned<T> {
-    /// Its output. `None` if it panicked or its executor ended.
+    /// Waits for the task's output. `None` if it panicked or its executor ended.
     pub async fn join(self) -> Option<T> {
         self.output.recv_async().await.ok()
     }
