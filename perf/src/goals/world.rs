@@ -94,12 +94,12 @@ impl World {
         Ok(World { folder: folder.to_path_buf(), next_folder: Cell::new(0), disk, wait, scale, kafka })
     }
 
-    /// Starts a broker with a new data folder.
+    /// Starts a broker with a new data directory.
     pub fn broker(&self) -> Result<Server, Failure> {
         Server::broker(&self.fresh_folder(), self.wait)
     }
 
-    /// Removes the data folders of ended brokers. In total, a run writes tens of gigabytes.
+    /// Removes the data directorys of ended brokers. In total, a run writes tens of gigabytes.
     pub fn clear(&self) -> Result<(), Failure> {
         for entry in std::fs::read_dir(&self.folder)? {
             let entry = entry?;

@@ -21,7 +21,7 @@ use crate::failure::Failure;
 pub struct Aeron {
     /// The path of `scripts/benchmarks/aeron`.
     pub script: PathBuf,
-    /// Where to create the data folder.
+    /// Where to create the data directory.
     pub dir: PathBuf,
     pub class: Class,
     /// `udp` or `ipc`.

@@ -52,7 +52,7 @@ impl Case {
         Case::Loads,
     ];
 
-    /// Its name in the table.
+    /// The case's name in the table.
     pub fn title(self) -> &'static str {
         match self {
             Case::One => "1 producer, one at a time",

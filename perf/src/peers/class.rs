@@ -12,7 +12,7 @@ pub enum Class {
 }
 
 impl Class {
-    /// Its name in the table and in the results.
+    /// The class's name in the table and in the results.
     pub fn name(self) -> &'static str {
         match self {
             Class::Memory => "memory",

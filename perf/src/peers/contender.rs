@@ -75,7 +75,7 @@ impl Contender {
         Contender { name: POLLING, client: Client::Polled(setup) }
     }
 
-    /// Aeron Archive in three forms. `script` starts it, with a new data folder in `dir`.
+    /// Aeron Archive in three forms. `script` starts it, with a new data directory in `dir`.
     pub fn of_aeron(script: &Path, dir: &Path, class: Class) -> [Contender; 3] {
         let forms = [(AERON, "udp", false), (AERON_POLLING, "udp", true), (AERON_IPC, "ipc", true)];
         forms.map(|(name, transport, polls)| {
@@ -107,7 +107,7 @@ impl Contender {
         Ok(Contender { name, client })
     }
 
-    /// Its name in the table.
+    /// The contender's name in the table.
     pub fn name(&self) -> &'static str {
         self.name
     }

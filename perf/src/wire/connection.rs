@@ -38,7 +38,7 @@ impl Connection {
         Connection::on(Box::new(tls.connect(address)?), None)
     }
 
-    /// Connects over TLS, and announces a login.
+    /// Connects over TLS, and announces authentication.
     pub fn for_login(address: SocketAddr, tls: &TlsClient) -> Result<Connection, Failure> {
         Connection::on(Box::new(tls.connect(address)?), Some(Vec::new()))
     }
@@ -61,7 +61,7 @@ impl Connection {
         self.ask::<_, Authenticated>(Kind::Authenticate, 0, &plain(user, password)).map(drop)
     }
 
-    /// Sends a login with PLAIN, and does not wait for the answer.
+    /// Sends the credentials with SASL PLAIN, and does not wait for the answer.
     pub fn begin_login(&mut self, user: &str, password: &str) -> Result<(), Failure> {
         self.send(Kind::Authenticate, 0, &plain(user, password)).map(drop)
     }
