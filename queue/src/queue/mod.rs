@@ -189,12 +189,9 @@ impl Queue {
     fn finish(&mut self, offset: i64) {
         assert!(offset < self.end, "offset {offset} was read");
         self.changes.set(offset..offset + 1, Stored::Done);
-        match self.open.remove(offset).key {
-            Some(key) => {
-                self.after_commit.push_back((self.next_update(), AfterCommit::FreeKey(key, offset)));
-                self.keys_to_free += 1;
-            }
-            None => {}
+        if let Some(key) = self.open.remove(offset).key {
+            self.after_commit.push_back((self.next_update(), AfterCommit::FreeKey(key, offset)));
+            self.keys_to_free += 1;
         }
     }
 }
