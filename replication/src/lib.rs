@@ -5,7 +5,7 @@
 //!
 //! # Architecture invariant
 //! This crate does no I/O, reads no clock and draws no random numbers: times and random numbers are
-//! arguments. From the reactor crate it uses only the marks for tests. `scripts/tidy` checks that.
+//! arguments. From the reactor crate it uses only `marks` and `cold`. `scripts/tidy` checks that.
 //!
 //! # Map
 //! - `quorum/`: elects the leader of the metadata log, and says how far that log is committed.
@@ -28,7 +28,6 @@
 
 pub mod backlog;
 pub mod cluster;
-pub mod collections;
 pub mod epochs;
 pub mod follower;
 pub mod introduction;

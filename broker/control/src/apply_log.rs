@@ -17,10 +17,10 @@ use bytes::Bytes;
 use ringlog_broker_base::cores::{ClusterChange, ClusterMessage, CoreMessage};
 use ringlog_broker_base::limits::{APPLIED_TOGETHER, DISK_RETRY_AFTER, METADATA_READ_BYTES};
 use ringlog_broker_cluster::replica::steps;
+use ringlog_reactor::cold::set_of;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Change, Command};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, TopicId};
-use ringlog_replication::collections::set_of;
 use ringlog_replication::packet::Decision;
 use ringlog_replication::quorum::voter::Offset;
 

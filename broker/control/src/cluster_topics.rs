@@ -9,6 +9,7 @@ use ringlog_broker_base::metadata::topic_config::{
     REPLICAS, ReplicaSettings, SettingChange, change_settings, name_policy,
 };
 use ringlog_protocol::internal_topics::is_internal;
+use ringlog_reactor::cold::set_of;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::placement::{
@@ -16,7 +17,6 @@ use ringlog_replication::cluster::placement::{
 };
 use ringlog_replication::cluster::spread::{LEADER_RACKS, MIN_IN_SYNC_RACKS, leader_racks, min_racks};
 use ringlog_replication::cluster::state::{self, Cluster, TopicId, TopicSettings};
-use ringlog_replication::collections::set_of;
 use ringlog_replication::levels;
 use ringlog_replication::quorum::membership::MAX_VOTERS;
 use ringlog_replication::quorum::voter::NodeId;

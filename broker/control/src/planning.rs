@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::{PLANNED_ON_CORE, USAGE_KNOWN_FOR};
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::marks::{reached, shortened};
 use ringlog_reactor::{Workers, boxed, now};
 use ringlog_replication::cluster::placement::{self, Disk, Move, Usage};
 use ringlog_replication::cluster::state::Cluster;
-use ringlog_replication::collections::map_of;
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_replication::report::{NodeRequest, NodeUsage};
 

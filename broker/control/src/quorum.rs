@@ -26,12 +26,12 @@ use ringlog_broker_cluster::replica::metadata_log::{METADATA_PARTITION, Metadata
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_broker_cluster::replica::session::Session;
 use ringlog_broker_cluster::replica::steps;
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, boxed, now, random_u64, sleep, spawn};
 use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::state::{Cluster, NODES, NodeInfo, Partition, PartitionId, TopicId};
-use ringlog_replication::collections::map_of;
 use ringlog_replication::introduction::Start;
 use ringlog_replication::packet::{Decision, Packet};
 use ringlog_replication::quorum::election::Quorum as Machine;

@@ -9,8 +9,8 @@ use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, check_new, partition_config};
 use ringlog_protocol::TopicName;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
+use ringlog_reactor::cold::set_of;
 use ringlog_replication::cluster::spread::{MIN_IN_SYNC_RACKS, min_racks};
-use ringlog_replication::collections::set_of;
 
 use crate::topic_error::TopicError;
 

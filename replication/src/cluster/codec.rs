@@ -7,6 +7,7 @@
 //! The first byte is the level that a node needs to read the entry: see [`levels`]. So a kind can get another
 //! layout at a later level, and the earlier one is still read.
 
+use ringlog_reactor::cold::set_of;
 use rkyv::api::high::{HighDeserializer, HighSerializer, HighValidator};
 use rkyv::bytecheck::CheckBytes;
 use rkyv::rancor::Error;
@@ -18,7 +19,6 @@ use crate::cluster::command::{AccessChanges, Command};
 use crate::cluster::first_format::FirstInfo;
 use crate::cluster::groups::Group;
 use crate::cluster::state::Cluster;
-use crate::collections::set_of;
 use crate::levels::{self, GATEWAYS, Level, QUEUES, SECTIONS, SETTINGS};
 use crate::quorum::voter::Voter;
 

@@ -1,9 +1,9 @@
 //! What clusters of level 1 store about a node. It has a field for the address of each protocol.
 
+use ringlog_reactor::cold::map_of;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::cluster::state::{Generation, KAFKA, NATIVE, NODES, Node, NodeInfo};
-use crate::collections::map_of;
 use crate::quorum::voter::DataId;
 
 /// See [`NodeInfo`].

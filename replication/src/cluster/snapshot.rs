@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::marks::mutant;
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -14,7 +15,6 @@ use crate::cluster::codec::{DecodeError, archive_of, open_entry, read, write};
 use crate::cluster::first_format::FirstNode;
 use crate::cluster::groups::{Group, Logs};
 use crate::cluster::state::{Cluster, Node, Partition, PartitionId, Topic, TopicId};
-use crate::collections::map_of;
 use crate::levels::{self, Level, QUEUES, SECTIONS};
 use crate::quorum::voter::{Epoch, NodeId, Voter};
 

@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use ringlog_reactor::cold::map_of;
+
 use crate::cluster::state::{Cluster, NodeInfo, Partition, PartitionId, TopicSettings};
-use crate::collections::map_of;
 use crate::minimum::Minimum;
 use crate::quorum::membership::MAX_VOTERS;
 use crate::quorum::voter::{NodeId, Voter, Voters};

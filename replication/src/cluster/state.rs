@@ -9,12 +9,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_reactor::cold::ColdSort;
 use rkyv::with::AsVec;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::cluster::groups::{Groups, Logs};
 use crate::cluster::settings::Settings;
-use crate::collections::sort_nodes;
 use crate::levels::{self, Level};
 use crate::quorum::voter::{DataId, Epoch, NodeId, Voters};
 
@@ -150,7 +150,7 @@ impl Partition {
     pub fn origin(&self) -> Vec<NodeId> {
         let mut nodes =
             Vec::from_iter(self.replicas.iter().copied().filter(|node| !self.adding.contains(node)));
-        sort_nodes(&mut nodes, |node| Some(node) != self.leader);
+        nodes.sort_cold_by_key(|&node| Some(node) != self.leader);
         nodes
     }
 

@@ -14,9 +14,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::marks::{mutant, reached};
 
-use crate::collections::map_of;
 use crate::quorum::voter::{NodeId, Voter, Voters};
 
 /// The id and the first voters of a new cluster. A node that is not one of them joins without a vote. It is

@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::marks::{mutant, reached};
 
-use crate::collections::map_of;
 use crate::quorum::voter::{Offset, Voter, Voters};
 
 /// The state of a leader in one epoch.

@@ -6,9 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use ringlog_reactor::cold::set_of;
 use rkyv::{Archive, Deserialize, Serialize};
-
-use crate::collections::set_of;
 
 /// The number of a node in its cluster, from 1.
 pub type NodeId = u32;

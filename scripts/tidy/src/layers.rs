@@ -151,7 +151,7 @@ pub fn check(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// Finds uses of the reactor in crates of pure state machines, except for the marks for tests.
+/// Finds uses of the reactor in crates of pure state machines, except for `marks` and `cold`.
 fn impure(tree: &Tree) -> Vec<String> {
     let is_pure =
         |path: &str| ["replication/src/", "queue/src/"].iter().any(|folder| path.starts_with(folder));
@@ -160,10 +160,12 @@ fn impure(tree: &Tree) -> Vec<String> {
     lines
         .filter(|(_, (_, line))| !line.trim_start().starts_with("//"))
         .filter(|(_, (_, line))| {
-            line.split("ringlog_reactor").skip(1).any(|rest| !rest.starts_with("::marks"))
+            line.split("ringlog_reactor")
+                .skip(1)
+                .any(|rest| !rest.starts_with("::marks") && !rest.starts_with("::cold"))
         })
         .map(|(path, (number, _))| {
-            format!("{path}:{number}: of the reactor, this crate may use `ringlog_reactor::marks` alone")
+            format!("{path}:{number}: of the reactor, this crate may use only `marks` and `cold`")
         })
         .collect()
 }

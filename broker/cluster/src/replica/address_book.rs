@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use ringlog_broker_base::config::NodeAddress;
+use ringlog_reactor::cold::map_of;
 use ringlog_replication::cluster::state::{Cluster, NODES};
-use ringlog_replication::collections::map_of;
 use ringlog_replication::quorum::voter::NodeId;
 
 type Addresses = BTreeMap<NodeId, NodeAddress>;

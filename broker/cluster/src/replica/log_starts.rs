@@ -11,8 +11,8 @@ use std::rc::Rc;
 
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::{PEER_RETRY_AFTER, START_CONFIRMED_WITHIN};
+use ringlog_reactor::cold::set_of;
 use ringlog_reactor::{boxed, now, sleep, spawn};
-use ringlog_replication::collections::set_of;
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::NodeId;
 use ringlog_storage::{Partition, PartitionId};

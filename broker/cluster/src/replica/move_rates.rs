@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ringlog_broker_base::limits::MOVES_CHECKED_EVERY;
 use ringlog_broker_base::security::buckets::Bucket;
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::now;
-use ringlog_replication::collections::map_of;
 use ringlog_replication::quorum::voter::NodeId;
 
 use super::replicas::Replicas;

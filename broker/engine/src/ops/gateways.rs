@@ -2,8 +2,6 @@
 
 use ringlog_broker_control::inside::Inside;
 use ringlog_replication::cluster::state::PartitionId;
-// Re-exported, because the gateways do not depend on `ringlog_replication`.
-pub use ringlog_replication::collections::{map_of, set_of};
 use ringlog_replication::levels;
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! The methods of exchanges and queues.
 
-use ringlog_broker_engine::ops::gateways::map_of;
 use ringlog_broker_engine::ops::permissions::to;
+use ringlog_reactor::cold::map_of;
 
 use crate::amqp::channel::Channel;
 use crate::amqp::codec::{Method, Table, Value};

@@ -4,10 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_util::future::{join_all, try_join_all};
-use ringlog_broker_engine::ops::gateways::set_of;
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_client::Record;
 use ringlog_protocol::internal_topics::{MQTT_RETAINED_TOPIC, MQTT_SESSIONS_TOPIC};
+use ringlog_reactor::cold::set_of;
 use ringlog_reactor::{Notify, Task, spawn, timeout};
 
 use crate::mqtt::codec::{Fault, Reason};

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures_util::future::try_join_all;
-use ringlog_broker_engine::ops::gateways::{Run, map_of};
+use ringlog_broker_engine::ops::gateways::Run;
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{timeout, wall_clock_ms};
 

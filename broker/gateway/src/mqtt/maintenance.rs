@@ -14,7 +14,8 @@ use ringlog_broker_base::config::MQTT;
 use ringlog_broker_base::limits::SENT_AWAY_WITHIN;
 use ringlog_broker_base::net::client::Client;
 use ringlog_broker_engine::ops::entries::catch_up;
-use ringlog_broker_engine::ops::gateways::{self, Run, set_of};
+use ringlog_broker_engine::ops::gateways::{self, Run};
+use ringlog_reactor::cold::set_of;
 use ringlog_reactor::{sleep, timeout, wall_clock_ms};
 
 use crate::limits::{MAINTENANCE_EVERY, RETRY_AFTER};

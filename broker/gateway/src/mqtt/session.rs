@@ -4,8 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use ringlog_broker_engine::ops::gateways::map_of;
 use ringlog_client::Job;
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::{Instant, Notify, Task};
 
 use crate::mqtt::codec::{Fault, Kind, Packet, Version};

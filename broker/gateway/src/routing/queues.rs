@@ -15,12 +15,13 @@ use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::{QUEUE_NAME, RETENTION_CONSUMED, RETENTION_QUEUES};
 use ringlog_broker_base::security::typed_acls::EXCHANGE_PREFIX;
 use ringlog_broker_engine::ops::entries::{self, Entries, catch_up};
-use ringlog_broker_engine::ops::gateways::{Run, map_of};
+use ringlog_broker_engine::ops::gateways::Run;
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::ops::permissions::{Action, to};
 use ringlog_broker_engine::queues::declared::{self, Measure};
 use ringlog_protocol::internal_topics::AMQP_DEAD_TOPIC;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::{now, sleep};
 
 use super::entries::{Destination, Options, Owner, QUEUE, Queue, json};

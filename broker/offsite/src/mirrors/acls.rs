@@ -12,7 +12,7 @@ use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::access_changes::{check_new_rule, store};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::{DescribeAclsRequest, DescribeAclsResponse};
-use ringlog_replication::collections::set_of;
+use ringlog_reactor::cold::set_of;
 use ringlog_security::access::{Key, Operation, Pattern, Permission, ResourceKind, Rule};
 
 use super::definition::pattern;

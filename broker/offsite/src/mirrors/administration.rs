@@ -15,8 +15,8 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{
     MirrorAction, MirrorSpec, MirrorStage, MirrorState, MirroredPartition, MirroredTopic,
 };
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::{boxed, timeout};
-use ringlog_replication::collections::map_of;
 use ringlog_replication::levels;
 
 use super::definition::{Mirror, check};

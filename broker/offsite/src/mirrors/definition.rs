@@ -11,8 +11,8 @@ use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::shard::entries::{Entry, Keys, Parsed, Table, Unreadable};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{MirrorSpec, MirrorStage};
+use ringlog_reactor::cold::map_of;
 use ringlog_replication::cluster::settings::{MIRRORS, mirror_key};
-use ringlog_replication::collections::map_of;
 use serde::{Deserialize, Serialize};
 
 /// A mirror as the settings of the cluster have it, in JSON.

@@ -20,8 +20,8 @@ use ringlog_kafka::messages::{BrokerId, FetchRequest, ListOffsetsRequest, TopicN
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, Uuid};
 use ringlog_protocol::messages::MirrorStage;
+use ringlog_reactor::cold::{map_of, set_of};
 use ringlog_reactor::{Instant, Task, now, sleep, spawn, timeout, yield_now};
-use ringlog_replication::collections::{map_of, set_of};
 
 use super::copy::{Copy, Fetched, SourceLeader};
 use super::link::{Link, check};

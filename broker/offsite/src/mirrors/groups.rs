@@ -24,8 +24,8 @@ use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
 use ringlog_kafka::messages::{ListGroupsRequest, OffsetFetchRequest};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::MirrorStage;
+use ringlog_reactor::cold::{map_of, set_of};
 use ringlog_reactor::{sleep, wall_clock_ms};
-use ringlog_replication::collections::{map_of, set_of};
 use ringlog_storage::PartitionId;
 
 use super::definition::pattern;

@@ -11,8 +11,8 @@ use ringlog_kafka::Code;
 use ringlog_kafka::client::{checked_reply, request_of};
 use ringlog_kafka::messages::{ApiKey, ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 use ringlog_kafka::protocol::Request;
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::{Workers, timeout};
-use ringlog_replication::collections::map_of;
 use ringlog_security::sasl::{Mechanism, scram};
 
 use super::properties::{Entry, Login};

@@ -18,7 +18,7 @@ use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use ringlog_kafka::messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup;
 use ringlog_kafka::messages::{DescribeConfigsRequest, DescribeShareGroupOffsetsRequest, GroupId};
-use ringlog_replication::collections::{map_of, set_of};
+use ringlog_reactor::cold::{map_of, set_of};
 use ringlog_storage::PartitionId;
 
 use super::link::{Link, check};

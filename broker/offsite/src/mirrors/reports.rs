@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::boxed;
-use ringlog_replication::collections::{map_of, set_of};
+use ringlog_reactor::cold::{map_of, set_of};
 use ringlog_replication::report::NodeRequest;
 
 use super::definition::Mirror;

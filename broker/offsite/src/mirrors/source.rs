@@ -8,7 +8,7 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::metadata_request::MetadataRequestTopic;
 use ringlog_kafka::messages::{MetadataRequest, MetadataResponse, TopicName};
 use ringlog_kafka::reply::text;
-use ringlog_replication::collections::map_of;
+use ringlog_reactor::cold::map_of;
 
 use super::definition::Mirror;
 use super::link::Link;

@@ -19,8 +19,8 @@ use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
 use ringlog_kafka::reply::text;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::yield_now;
-use ringlog_replication::collections::map_of;
 use ringlog_storage::PartitionId;
 
 use super::definition::{Mirror, pattern};

@@ -24,6 +24,7 @@ use ringlog_broker_engine::ops::owners::{led, logs_on, named};
 use ringlog_broker_engine::queues::snapshots;
 use ringlog_kafka::group_log::Committed;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, partition_of};
+use ringlog_reactor::cold::set_of;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{sleep, wall_clock_ms, yield_now};
 use ringlog_remote::bucket::Error;
@@ -33,7 +34,6 @@ use ringlog_remote::objects::Objects;
 use ringlog_remote::pack::{Batch, Block, read_blocks};
 use ringlog_remote::point::{LogRow, Point, Row};
 use ringlog_remote::segments::Walk;
-use ringlog_replication::collections::set_of;
 use ringlog_storage::{PartitionId, RemotePart};
 
 use super::entries::Restore;

@@ -20,6 +20,7 @@ use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
+use ringlog_reactor::cold::{map_of, set_of};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{now, sleep, wall_clock_ms};
 use ringlog_remote::bucket::Error;
@@ -27,7 +28,6 @@ use ringlog_remote::homes;
 use ringlog_remote::names::PointName;
 use ringlog_remote::point::{self, Point, Row, Share};
 use ringlog_replication::cluster::settings::ROUTING;
-use ringlog_replication::collections::{map_of, set_of};
 use ringlog_storage::PartitionId;
 
 use super::entries::{Entry, LastPoint, replace};

@@ -20,10 +20,10 @@ use ringlog_broker_engine::ops::backlogs::ends;
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, is_of_gateways};
+use ringlog_reactor::cold::{map_of, set_of};
 use ringlog_remote::point::{self, Point};
 use ringlog_replication::cluster::settings::ROUTING;
 use ringlog_replication::cluster::spread::{LEADER_RACKS, MIN_IN_SYNC_RACKS};
-use ringlog_replication::collections::{map_of, set_of};
 use ringlog_storage::PartitionId;
 
 use super::entries::{Entry, Restore, replace};

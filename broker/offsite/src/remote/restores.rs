@@ -14,6 +14,7 @@ use ringlog_broker_control::topic_checks::check_request;
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteReply, RestorePoint, RestoreSpec, StoreAddress};
+use ringlog_reactor::cold::map_of;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_remote::bucket::Error;
 use ringlog_remote::limits::POINTS_SEARCHED;
@@ -21,7 +22,6 @@ use ringlog_remote::names::{Listed, PointName};
 use ringlog_remote::objects::Objects;
 use ringlog_remote::point::{Point, Topic};
 use ringlog_remote::{collector, homes};
-use ringlog_replication::collections::map_of;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
 use super::preparation::{fits, may_take_over, new_topics, unfinished};

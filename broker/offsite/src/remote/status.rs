@@ -13,8 +13,8 @@ use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteSpec, RemoteStatus, RemoteTopic, RestoreProgress, StoreAddress};
 use ringlog_reactor::boxed;
+use ringlog_reactor::cold::set_of;
 use ringlog_remote::address::Address;
-use ringlog_replication::collections::set_of;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore};
 use super::preparation::{left_of, unfinished};

@@ -13,6 +13,7 @@ use ringlog_broker_base::metadata::topic_config::partition_config;
 use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteReply, RemoteSpec, StoreAddress};
+use ringlog_reactor::cold::set_of;
 use ringlog_reactor::units::period;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_remote::address::Address;
@@ -20,7 +21,6 @@ use ringlog_remote::bucket::Error;
 use ringlog_remote::homes;
 use ringlog_remote::objects::Objects;
 use ringlog_remote::point::Point;
-use ringlog_replication::collections::set_of;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
 use super::registry::{Remote, all_topics};

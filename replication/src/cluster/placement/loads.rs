@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use ringlog_reactor::cold::{ColdSort, map_of};
+
 use super::usage::{Scales, Usage};
 use crate::cluster::spread::min_racks;
 use crate::cluster::state::{Cluster, Node, Partition, PartitionId};
-use crate::collections::{map_of, sort_nodes};
 use crate::quorum::voter::NodeId;
 
 /// Why a partition cannot be placed, and what to do.
@@ -196,7 +197,7 @@ impl<'a> Loads<'a> {
         let Some((&mut first, followers @ [_, ..])) = replicas.split_first_mut() else { return };
         let settings = self.settings(partition);
         let taken = &self.of[&first].successors;
-        sort_nodes(followers, |node| {
+        followers.sort_cold_by_key(|&node| {
             let known = &self.cluster.nodes[&node];
             (!may_lead(known), is_full(known), self.cluster.is_far(settings, node), taken.get(&node))
         });

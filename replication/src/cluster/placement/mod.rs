@@ -7,13 +7,13 @@ mod usage;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use ringlog_reactor::cold::ColdSort;
 use ringlog_reactor::marks::reached;
 
 pub use self::loads::PlacementError;
 use self::loads::{Loads, is_full, may_lead};
 pub use self::usage::{Disk, Usage, Weight};
 use crate::cluster::state::{Cluster, Node, Partition, PartitionId, TopicId};
-use crate::collections::sort_nodes;
 use crate::quorum::voter::NodeId;
 
 /// New nodes for a partition.
@@ -240,7 +240,7 @@ pub fn is_worth_balancing(cluster: &Cluster, usage: &Usage) -> bool {
 }
 
 fn put_leader_racks_first(cluster: &Cluster, partition: PartitionId, replicas: &mut [NodeId]) {
-    sort_nodes(replicas, |node| cluster.is_far(&cluster.settings(partition).others, node));
+    replicas.sort_cold_by_key(|&node| cluster.is_far(&cluster.settings(partition).others, node));
 }
 
 fn heaviest_first<'a>(

@@ -14,8 +14,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringlog_reactor::cold::map_of;
+
 use crate::cluster::state::{Cluster, PartitionId};
-use crate::collections::map_of;
 use crate::quorum::voter::NodeId;
 
 /// A fair share, in the unit of all shares.
