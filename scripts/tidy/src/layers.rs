@@ -69,6 +69,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
         "ringlog-broker-admin",
         &[BASE, CLUSTER, CONTROL, ENGINE, OFFSITE, HTTP, "ringlog-client"],
     ),
+    ("broker/demo", "ringlog-broker-demo", &["ringlog-client"]),
     (
         "broker",
         "ringlog",
@@ -83,6 +84,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             GATEWAY,
             HTTP,
             "ringlog-broker-admin",
+            "ringlog-broker-demo",
             "ringlog-schemas",
             "ringlog-client",
             "ringlog-flags",

@@ -28,7 +28,7 @@ const FLOORS: &[&[&str]] = &[
     &["mirrors", "remote"],
     // The protocols and the admin port
     &["gateway"],
-    &["native", "kafka", "amqp", "mqtt", "stomp", "http", "admin"],
+    &["native", "kafka", "amqp", "mqtt", "stomp", "http", "admin", "demo"],
     // broker
     &["node"],
     &["check"],
@@ -38,7 +38,7 @@ const FLOORS: &[&[&str]] = &[
     &["main"],
 ];
 /// Each of these crates counts as one folder, apart from the folders in `GATEWAYS`.
-const WHOLE_CRATES: &[&str] = &["control", "gateway", "native", "kafka", "http", "admin"];
+const WHOLE_CRATES: &[&str] = &["control", "demo", "gateway", "native", "kafka", "http", "admin"];
 /// The protocols in `broker/gateway/`.
 const GATEWAYS: &[&str] = &["amqp", "mqtt", "stomp"];
 /// Paths of other crates, the folders that may name them, and the reason. Tests may name all of them.

@@ -1,30 +1,20 @@
 //! `ringlog demo`: starts a broker, sends records through it, and prints what it measured.
-//!
-//! There are two phases. At full speed the queues are full, so this phase measures throughput, and its
-//! latencies would mostly be waiting time. Then records are sent one at a time to an idle broker, which
-//! measures latency. In both phases, every received record is compared with the one that was acknowledged.
+//! `ringlog_broker_demo` does the measuring.
 
 mod live;
 mod source;
 mod workspace;
 
-use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::mpsc::{Receiver, channel};
-use std::thread;
-use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use clap::Args;
 use ringlog_broker::config::{BrokerConfig, Cores};
 use ringlog_broker::doctor;
 use ringlog_broker::node::Node;
-use ringlog_client::{
-    Acked, Client, ConsumeError, ConsumedBatch, Consumer, Delivery, Position, Producer, Record, TrySendError,
-    block_on,
-};
+use ringlog_broker_demo::{Latencies, Sender, Throughput};
+use ringlog_client::{Client, Position, block_on};
 use ringlog_reactor::units::{grouped, span};
 use ringlog_reactor::{Backend, probe, say, signal};
 
@@ -35,13 +25,6 @@ use source::Source;
 use workspace::Workspace;
 
 const TOPIC: &str = "demo";
-/// How long records are sent one at a time.
-const SINGLES_FOR: Duration = Duration::from_secs(3);
-/// An acknowledged record that is not received within this time counts as lost.
-const LOST_AFTER: Duration = Duration::from_secs(30);
-/// After so many bytes, the demo waits until everything is received, so that it needs no memory for the whole
-/// input.
-const ROUND_BYTES: usize = 256 << 20;
 
 /// Start a broker in a temporary directory, send records through it, and print throughput and latency
 ///
@@ -136,149 +119,29 @@ fn measure(node: &Node, args: &DemoArgs, source: &mut Source) -> Result<Figures,
     let producer = block_on(client.producer(TOPIC).build()).map_err(Failure::said)?;
     say!("publishing {} to a broker with {shards} shards at {address} …", source.name());
 
-    let mut reader = Reader::start(consumer, partitions as usize);
-    let mut figures = Figures { what: source.name().to_owned(), shards, partitions, ..Figures::default() };
-    while figures.add_round(source, &producer, &mut reader)? {}
-    if figures.records == 0 {
+    let mut sender = Sender::new(producer, consumer);
+    let throughput = sender.at_full_speed(&mut || source.next_line()).map_err(Failure::Said)?;
+    if throughput.records == 0 {
         return Err(Failure::said(format!("there is nothing to publish: {} are none", source.name())));
     }
-    let begin = Instant::now();
-    for line in source.again().take_while(|_| begin.elapsed() < SINGLES_FOR) {
-        let (ack, delivery) = send_one(&producer, &mut reader, line)?;
-        figures.acks.push(ack);
-        figures.deliveries.push(delivery);
-    }
-    Ok(figures)
-}
-
-/// Sends one record to an idle broker. Returns how long the ack took, and how long the delivery to the
-/// subscriber.
-fn send_one(producer: &Producer, reader: &mut Reader, line: Bytes) -> Result<(Duration, Duration), Failure> {
-    let begin = Instant::now();
-    let acked = send(producer, line.clone())?.wait().map_err(not_acked)?;
-    let acked_after = begin.elapsed();
-    reader.expect(acked, line);
-    Ok((acked_after, reader.receive_all()?.saturating_duration_since(begin)))
-}
-
-/// Waits only if the producer's buffer is full. In a quick build, this crate's copy of `block_on` is slow.
-fn send(producer: &Producer, line: Bytes) -> Result<Delivery, Failure> {
-    match producer.try_send(Record::new(line)) {
-        Ok(delivery) => Ok(delivery),
-        Err(TrySendError::Full(record)) => block_on(producer.send(record)).map_err(Failure::said),
-        Err(TrySendError::Refused(error)) => Err(Failure::said(error)),
-    }
-}
-
-fn not_acked(error: impl std::fmt::Display) -> Failure {
-    Failure::said(format!("a record was not acknowledged: {error}"))
-}
-
-/// Compares the records that a separate thread receives with the acknowledged ones.
-struct Reader {
-    batches: Receiver<(Instant, Result<ConsumedBatch, ConsumeError>)>,
-    /// The acknowledged records that are not received yet, by partition, in the order of offsets.
-    expected: Vec<VecDeque<(i64, Bytes)>>,
-}
-
-impl Reader {
-    /// Starts the thread. It ends with the subscription or with the demo.
-    fn start(mut consumer: Consumer, partitions: usize) -> Reader {
-        let (sender, batches) = channel();
-        thread::spawn(move || {
-            let mut incoming = consumer.batches();
-            while let Some(batch) = block_on(incoming.next()) {
-                if sender.send((Instant::now(), batch)).is_err() {
-                    break;
-                }
-            }
-        });
-        Reader { batches, expected: vec![VecDeque::new(); partitions] }
-    }
-
-    fn expect(&mut self, acked: Acked, value: Bytes) {
-        self.expected[acked.partition as usize].push_back((acked.offset, value));
-    }
-
-    /// Waits for all expected records. Returns when the last one was received.
-    fn receive_all(&mut self) -> Result<Instant, Failure> {
-        let mut last = Instant::now();
-        while self.expected.iter().any(|records| !records.is_empty()) {
-            let Ok((at, batch)) = self.batches.recv_timeout(LOST_AFTER) else {
-                let missing: usize = self.expected.iter().map(VecDeque::len).sum();
-                return Err(Failure::said(format!("{missing} acknowledged records were not received")));
-            };
-            last = at;
-            let batch = batch.map_err(|error| Failure::said(format!("the subscription failed: {error}")))?;
-            for record in &batch.records {
-                self.check(batch.partition, record.offset, record.value.as_deref())?;
-            }
-        }
-        Ok(last)
-    }
-
-    fn check(&mut self, partition: u32, offset: i64, value: Option<&[u8]>) -> Result<(), Failure> {
-        match self.expected[partition as usize].pop_front() {
-            Some((wanted, sent)) if wanted == offset && value == Some(&sent[..]) => Ok(()),
-            Some((wanted, _)) => Err(Failure::said(format!(
-                "partition {partition}: received offset {offset} instead of {wanted}, or changed bytes"
-            ))),
-            None => Err(Failure::said(format!(
-                "partition {partition}: received offset {offset}, which was never sent"
-            ))),
-        }
-    }
+    let latencies = sender.one_at_a_time(&mut source.again()).map_err(Failure::Said)?;
+    Ok(Figures { what: source.name().to_owned(), shards, partitions, throughput, latencies })
 }
 
 /// The measurements.
-#[derive(Default)]
 struct Figures {
     /// What was sent.
     what: String,
     shards: u32,
     partitions: u32,
-    records: u64,
-    bytes: usize,
-    /// From the first send to the last ack.
-    acked_after: Duration,
-    /// From the first send until the last record was received.
-    received_after: Duration,
-    /// The latencies of the records that were sent one at a time.
-    acks: Vec<Duration>,
-    deliveries: Vec<Duration>,
+    throughput: Throughput,
+    latencies: Latencies,
 }
 
 impl Figures {
-    /// Sends a part of the input at full speed. False if nothing is left.
-    fn add_round(
-        &mut self,
-        source: &mut Source,
-        producer: &Producer,
-        reader: &mut Reader,
-    ) -> Result<bool, Failure> {
-        let begin = Instant::now();
-        let (mut sent, mut bytes) = (Vec::new(), 0);
-        while bytes < ROUND_BYTES
-            && let Some(line) = source.next_line()?
-        {
-            bytes += line.len() + size_of::<Bytes>();
-            self.bytes += line.len();
-            sent.push((send(producer, line.clone())?, line));
-        }
-        if sent.is_empty() {
-            return Ok(false);
-        }
-        self.records += sent.len() as u64;
-        for (delivery, line) in sent {
-            reader.expect(delivery.wait().map_err(not_acked)?, line);
-        }
-        self.acked_after += begin.elapsed();
-        self.received_after += reader.receive_all()?.saturating_duration_since(begin);
-        Ok(true)
-    }
-
     fn write(mut self, out: &mut impl Write, file_system: &str) -> io::Result<()> {
-        let Figures { shards, partitions, records, .. } = self;
+        let Figures { shards, partitions, .. } = self;
+        let Throughput { records, bytes, acked_after, received_after } = self.throughput;
         writeln!(out, "\n  broker      {shards} shards, {partitions} partitions, data on {file_system}")?;
         if IS_QUICK_BUILD {
             writeln!(out, "  build       quick, not for production; for that: {INSTALL}")?;
@@ -287,18 +150,18 @@ impl Figures {
         }
         writeln!(out, "  verified    every record was received once, in order and unchanged\n")?;
         writeln!(out, "At full speed ({} records: {}):", grouped(records), self.what)?;
-        for (what, after) in [("acknowledged at `disk`", self.acked_after), ("received", self.received_after)]
-        {
+        for (what, after) in [("acknowledged at `disk`", acked_after), ("received", received_after)] {
             let seconds = after.as_secs_f64().max(1e-9);
-            let (rate, megabytes) = (records as f64 / seconds, self.bytes as f64 / 1e6 / seconds);
+            let (rate, megabytes) = (records as f64 / seconds, bytes as f64 / 1e6 / seconds);
             let rate = grouped(rate as u64);
             writeln!(out, "  {what:24} {rate:>9} records/s {megabytes:>8.1} MB/s   in {}", span(after))?;
         }
-        writeln!(out, "\nOne at a time ({} records):", grouped(self.acks.len() as u64))?;
+        writeln!(out, "\nOne at a time ({} records):", grouped(self.latencies.acks.len() as u64))?;
         writeln!(out, "  {:24} {:>9} {:>9} {:>9} {:>9}", "", "p50", "p99", "p99.9", "max")?;
-        for (what, times) in
-            [("ack at `disk`", &mut self.acks), ("publish → subscriber", &mut self.deliveries)]
-        {
+        for (what, times) in [
+            ("ack at `disk`", &mut self.latencies.acks),
+            ("publish → subscriber", &mut self.latencies.deliveries),
+        ] {
             times.sort_unstable();
             let at = |share: f64| span(times[((times.len() - 1) as f64 * share).round() as usize]);
             writeln!(out, "  {what:24} {:>9} {:>9} {:>9} {:>9}", at(0.5), at(0.99), at(0.999), at(1.0))?;
@@ -310,30 +173,5 @@ impl Figures {
             )?;
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn reader(values: &[&'static str]) -> Reader {
-        let records = (0..).zip(values).map(|(offset, value)| (offset, Bytes::from_static(value.as_bytes())));
-        Reader { batches: channel().1, expected: vec![records.collect()] }
-    }
-
-    #[test]
-    fn records_are_accepted_once_and_in_order() {
-        let mut reader = reader(&["a", "b"]);
-        assert!(reader.check(0, 0, Some(b"a")).is_ok() && reader.check(0, 1, Some(b"b")).is_ok());
-        assert!(reader.receive_all().is_ok());
-        assert!(reader.check(0, 2, Some(b"b")).is_err(), "it was never sent");
-    }
-
-    #[test]
-    fn a_changed_byte_a_skipped_offset_and_a_lost_record_are_errors() {
-        assert!(reader(&["a"]).check(0, 0, Some(b"b")).is_err());
-        assert!(reader(&["a", "a"]).check(0, 1, Some(b"a")).is_err());
-        assert!(reader(&["a"]).receive_all().is_err());
     }
 }

@@ -79,7 +79,7 @@ impl Source {
     }
 
     /// The next line; `None` at the end.
-    pub fn next_line(&mut self) -> Result<Option<Bytes>, Failure> {
+    pub fn next_line(&mut self) -> Result<Option<Bytes>, String> {
         let lines = match &mut self.lines {
             Either::Own { left: 0, .. } => return Ok(None),
             Either::Own { left, next } => {
@@ -91,7 +91,7 @@ impl Source {
             Either::Given(lines) => lines,
         };
         let line = lines.next_line();
-        let line = line.map_err(|error| Failure::said(format!("cannot read {}: {error}", self.name)))?;
+        let line = line.map_err(|error| format!("cannot read {}: {error}", self.name))?;
         if let Some(line) = &line
             && self.kept.len() < KEPT_LINES
             && line.len() <= KEPT_LINE_BYTES
