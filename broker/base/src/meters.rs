@@ -102,6 +102,7 @@ pub struct Meters {
 }
 
 impl Meters {
+    #[inline]
     fn of<P, K: RequestKind<P>>(&self, kind: K, change: impl FnOnce(&mut Requests)) {
         let (all, number) =
             (&mut self.requests.borrow_mut()[K::LISTENER.index()], usize::from(kind.number()));
@@ -118,6 +119,7 @@ impl Meters {
     }
 
     /// The reply to a request is in the outbox.
+    #[inline]
     pub fn replied<P>(&self, kind: impl RequestKind<P>, after: Duration) {
         self.of(kind, |requests| requests.latencies.record(after));
     }
@@ -136,6 +138,7 @@ impl Meters {
     }
 
     /// Batches are sent to a client.
+    #[inline]
     pub fn read(&self, topic: u64, bytes: usize) {
         self.topics.borrow_mut().entry(topic).or_default().read_bytes += bytes as u64;
     }

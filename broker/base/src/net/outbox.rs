@@ -59,6 +59,7 @@ impl Holder for Outbox {
 
 impl Outbox {
     /// Adds a small frame, which `encode` writes.
+    #[inline]
     pub fn push_small(&self, encode: impl FnOnce(&mut BytesMut)) {
         if self.closed.get() {
             return;
@@ -77,6 +78,7 @@ impl Outbox {
     }
 
     /// Adds slices of a frame, or whole frames. The header of a frame is added before its slices.
+    #[inline]
     pub fn push_pieces(&self, pieces: impl IntoIterator<Item = Bytes>) {
         if self.closed.get() {
             return;
@@ -98,6 +100,7 @@ impl Outbox {
         self.arrived.notify_all();
     }
 
+    #[inline]
     fn count_in(&self, bytes: usize) {
         self.bytes.set(self.bytes.get() + bytes);
         self.total_queued.set(self.total_queued.get() + bytes as u64);
@@ -135,6 +138,7 @@ impl Outbox {
     }
 
     /// Whether the limit is reached.
+    #[inline]
     pub fn is_full(&self) -> bool {
         self.bytes.get() >= OUTBOX_BYTES
     }
@@ -179,6 +183,7 @@ impl Outbox {
     }
 
     /// Moves at most one gather send of output into `taken`, which is empty.
+    #[inline]
     fn take_now(&self, taken: &mut Vec<Bytes>) {
         debug_assert!(taken.is_empty(), "what was taken before was sent");
         self.seal_small();
@@ -196,6 +201,7 @@ impl Outbox {
     }
 
     /// Records that these bytes were sent, which frees their room.
+    #[inline]
     pub fn sent(&self, bytes: usize) {
         debug_assert!(bytes <= self.in_flight.get(), "only bytes that were taken out can be sent");
         self.in_flight.set(self.in_flight.get() - bytes);
@@ -204,6 +210,7 @@ impl Outbox {
         self.release(bytes);
     }
 
+    #[inline]
     fn release(&self, bytes: usize) {
         self.bytes.set(self.bytes.get() - bytes);
         self.room.notify_all();
@@ -231,6 +238,7 @@ impl Outbox {
         self.closed.get()
     }
 
+    #[inline]
     fn seal_small(&self) {
         let mut small = self.small.borrow_mut();
         if !small.is_empty() {

@@ -12,7 +12,6 @@ use crate::limits::STALLED_AFTER;
 
 /// Sends until the outbox is closed, the socket fails, or the client reads nothing for too long. `connection`
 /// is its number, for the log.
-#[boxed]
 pub async fn send_all(outbox: &Outbox, stream: &Stream, connection: u64) {
     let mut watchdog = Watchdog::new(STALLED_AFTER);
     let mut pieces = Vec::new();

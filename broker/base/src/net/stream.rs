@@ -110,6 +110,7 @@ impl Stream {
         self.transferred.get()
     }
 
+    #[inline]
     fn count(&self, received: usize, sent: usize) {
         let mut all = self.transferred.get();
         all += Transferred { received: received as u64, sent: sent as u64 };
