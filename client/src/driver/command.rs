@@ -9,7 +9,8 @@
 //! rings the doorbell.
 //!
 //! The crate that awaits a future compiles it. So each public function that sends a command awaits a private
-//! one with `#[boxed(Send + Sync)]`, and the crates of applications do not compile the command and its work again.
+//! one with `#[boxed(Send + Sync)]`, and the crates of applications do not compile the command and its work
+//! again.
 //!
 //! After fork(2), the child has no driver. So it does not wait for replies, and all its endpoints are closed.
 

@@ -1,6 +1,7 @@
 //! What the cores of a node send each other about a client that uses partitions of another core.
 //!
-//! These messages are on the path of a record. So they are values, and no boxed [`Work`](super::services::Work).
+//! These messages are on the path of a record. So they are values, and no boxed
+//! [`Work`](super::services::Work).
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 //! Tested by `sending_ends_when_the_client_reads_nothing`.
 
 use bytes::Bytes;
-use ringlog_reactor::{Elapsed, Watchdog, boxed};
+use ringlog_reactor::{Elapsed, Watchdog};
 
 use super::outbox::Outbox;
 use super::stream::Stream;
