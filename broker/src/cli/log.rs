@@ -13,6 +13,15 @@ use super::output::is_coloured;
 
 /// The environment variable with the log filter, in the syntax of `tracing`.
 const VARIABLE: &str = "RINGLOG_LOG";
+/// Modules that have moved between the crates of the broker: the earlier path, and today's.
+const MOVED_AGAIN: &[(&str, &str)] = &[
+    ("ringlog_broker_cluster::control", "ringlog_broker_control"),
+    ("ringlog_broker_engine::mirrors", "ringlog_broker_offsite::mirrors"),
+    ("ringlog_broker_engine::remote", "ringlog_broker_offsite::remote"),
+    ("ringlog_broker_amqp", "ringlog_broker_gateway::amqp"),
+    ("ringlog_broker_mqtt", "ringlog_broker_gateway::mqtt"),
+    ("ringlog_broker_stomp", "ringlog_broker_gateway::stomp"),
+];
 
 /// Starts logging. Without [`VARIABLE`], `serve` logs what it does, and other subcommands log only problems.
 pub fn to_stderr(serves: bool) {
@@ -56,15 +65,26 @@ fn with_todays_modules(filter: &str) -> String {
     let in_crates = modules.fold(filter.to_owned(), |filter, (package, module)| {
         filter.replace(&format!("ringlog_broker::{module}"), &format!("ringlog_broker_{package}{module}"))
     });
-    let moved_again = [
-        ("ringlog_broker_cluster::control", "ringlog_broker_control"),
-        ("ringlog_broker_engine::mirrors", "ringlog_broker_offsite::mirrors"),
-        ("ringlog_broker_engine::remote", "ringlog_broker_offsite::remote"),
-        ("ringlog_broker_amqp", "ringlog_broker_gateway::amqp"),
-        ("ringlog_broker_mqtt", "ringlog_broker_gateway::mqtt"),
-        ("ringlog_broker_stomp", "ringlog_broker_gateway::stomp"),
-    ];
-    moved_again.iter().fold(in_crates, |filter, (earlier, today)| filter.replace(earlier, today))
+    let renamed =
+        MOVED_AGAIN.iter().fold(in_crates.clone(), |filter, (earlier, today)| filter.replace(earlier, today));
+    // Of two directives for one target the later one counts, so these come first.
+    let mut directives = for_moved_parts(&in_crates);
+    directives.push(renamed);
+    directives.join(",")
+}
+
+/// Repeats each directive for the modules that have left its target, such as a crate that was split.
+fn for_moved_parts(filter: &str) -> Vec<String> {
+    let mut added = Vec::new();
+    for directive in filter.split(',') {
+        let (target, rest) = directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
+        for (earlier, today) in MOVED_AGAIN {
+            if earlier != &target && earlier.starts_with(target) && !today.starts_with(target) {
+                added.push(format!("{today}{rest}"));
+            }
+        }
+    }
+    added
 }
 
 /// Formats the message and the fields of an event, which may have text of clients, as a part of one line.
@@ -107,5 +127,18 @@ mod tests {
             with_todays_modules("ringlog_broker::control::quorum=debug,ringlog_broker_mqtt=off"),
             "ringlog_broker_control::quorum=debug,ringlog_broker_gateway::mqtt=off"
         );
+    }
+
+    #[test]
+    fn a_filter_for_a_crate_also_covers_the_modules_that_have_left_it() {
+        assert_eq!(
+            with_todays_modules("warn,ringlog_broker_cluster::control=off,ringlog_broker_cluster=info"),
+            "ringlog_broker_control=info,warn,ringlog_broker_control=off,ringlog_broker_cluster=info"
+        );
+        assert_eq!(
+            with_todays_modules("ringlog_broker_engine"),
+            "ringlog_broker_offsite::mirrors,ringlog_broker_offsite::remote,ringlog_broker_engine"
+        );
+        assert_eq!(with_todays_modules("info,ringlog_broker=debug"), "info,ringlog_broker=debug");
     }
 }
