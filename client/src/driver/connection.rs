@@ -225,6 +225,7 @@ impl Connection {
     }
 
     /// Whether the broker knows logins, users, access rules and quotas.
+    #[cfg(feature = "tls")]
     pub fn has_security(&self) -> bool {
         self.welcome().version >= ringlog_protocol::SECURITY_VERSION
     }
