@@ -11,12 +11,13 @@ use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::connection::Connection;
 use ringlog_reactor::spawn;
 
-use crate::connection::Connection;
 use crate::forwarded::ForwardedClients;
 use crate::handshake::{Introduced, welcome};
 use crate::inner;
+use crate::table::TABLE;
 
 /// Adds what this protocol needs to the services of a core.
 pub fn add_state(services: &mut Services) {
@@ -38,13 +39,10 @@ async fn accept_inner(shard: Rc<Shard>, stream: Stream, caller: Caller) {
 
 /// Serves a client on this core, after its handshake.
 pub fn serve(services: &Services, stream: Stream, introduced: &Introduced) {
-    let (shard, clients): (Rc<Shard>, Rc<Clients>) = (services.get(), services.get());
+    let shard: Rc<Shard> = services.get();
     let welcome = welcome(introduced, shard.node().number, shard.index(), shard.cores().count());
-    clients.serve(introduced.version, |id| {
-        let connection = Connection::new(id, stream, introduced.caller.clone(), &shard);
-        connection.session().outbox().push_pieces((!introduced.logs_in).then_some(welcome));
-        (connection.clone(), connection.serve(shard))
-    });
+    let welcome = (!introduced.logs_in).then_some(welcome);
+    Connection::start(services, &TABLE, stream, introduced.version, introduced.caller.clone(), welcome);
 }
 
 struct Core {

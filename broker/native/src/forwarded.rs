@@ -16,13 +16,14 @@ use ringlog_broker_base::cores::forwarding::Message;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::ops::record_checks::check_on_worker;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::dispatch::handle;
+use ringlog_broker_native_connection::request::{Handled, Request};
+use ringlog_broker_native_connection::session::Session;
 use ringlog_protocol::split_frame;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Notify, Task, spawn};
 
-use crate::request::{Handled, Request};
-use crate::session::Session;
-use crate::table::handle;
+use crate::table::TABLE;
 
 /// A client whose socket is on another core.
 struct ForwardedClient {
@@ -120,7 +121,7 @@ impl ForwardedClient {
         let mut verdict = None;
         loop {
             let room = shard.room();
-            match handle(Request::new(shard, &self.session, &frame, &mut verdict)) {
+            match handle(&TABLE, Request::new(shard, &self.session, &frame, &mut verdict)) {
                 Handled::Done => return,
                 Handled::Throttled(rate) => self.session.wait_for_quota(rate).await,
                 Handled::NoRoom => room.await,

@@ -10,6 +10,7 @@ use ringlog_broker_base::net::proxy;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::{NO_LOGIN, Security};
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
 use ringlog_protocol::messages::{HELLO_MAGIC, Hello, Welcome};
 use ringlog_protocol::{
@@ -18,8 +19,6 @@ use ringlog_protocol::{
 };
 use ringlog_reactor::{boxed, timeout};
 use ringlog_security::tls::begins_with_tls;
-
-use crate::request::{Outcome, Request};
 
 /// A client after its `Hello`.
 pub struct Introduced {

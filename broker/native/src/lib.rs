@@ -1,26 +1,20 @@
 //! Internal to Ringlog: the API of this crate changes without notice.
 //!
-//! Ringlog's own protocol: connections, sessions, and a handler for each request.
+//! Ringlog's own protocol: the handshake, the table of requests, and their handlers. The crate in
+//! `connection/` serves a client with this table, and has the handlers that a record passes.
 #![forbid(unsafe_code)]
 
-mod connection;
 mod core;
-#[doc(hidden)]
-pub mod errors;
 mod forwarded;
-mod forwarding;
 mod handlers;
 #[doc(hidden)]
 pub mod handshake;
 mod inner;
 #[doc(hidden)]
 pub mod login;
-mod receiver;
-mod renewal;
-mod request;
-mod session;
 mod table;
-mod timing;
-mod working;
+
+#[doc(hidden)]
+pub use ringlog_broker_native_connection::errors;
 
 pub use self::core::{add_state, serve};

@@ -10,13 +10,13 @@ use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::{Caller, Proof};
 use ringlog_broker_base::security::login::{FAILED, Login, NOT_NOW, Refused};
 use ringlog_broker_base::security::state::{NO_LOGIN, Security};
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::limits::HEADER_BYTES;
 use ringlog_protocol::messages::{Authenticate, Authenticated};
 use ringlog_protocol::{ErrorCode, FrameHeader, Kind, try_encode};
 use ringlog_reactor::{boxed, now, timeout};
 
 use super::handshake::{HelloError, refuse};
-use super::request::{Outcome, Request};
 use crate::handshake::Introduced;
 
 /// This file, as `docs/wire.md` names it.

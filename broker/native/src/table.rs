@@ -1,49 +1,33 @@
 //! The table of requests: the core that must handle each kind, and the handler.
 
-use ringlog_broker_base::cores::HOME_SHARD;
-use ringlog_broker_base::metadata::topic::owner;
-use ringlog_broker_engine::shard::state::Shard;
-use ringlog_protocol::{ErrorCode, Frame, Kind};
-use ringlog_security::access::Rate;
+use ringlog_broker_native_connection::dispatch::{Handler, Row, Scope, Table};
+use ringlog_broker_native_connection::handlers::{fetch, produce, subscribe};
+use ringlog_broker_native_connection::request::{Handled, Outcome, Request};
+use ringlog_protocol::Kind;
 
 use crate::handlers::{
-    access, cluster, fetch, groups, health, metadata, mirrors, offsets, open, operation, produce, queues,
-    remote, replicas, resume, subscribe, topics, transactions, upgrade, work,
+    access, cluster, groups, health, metadata, mirrors, offsets, open, operation, queues, remote, replicas,
+    resume, topics, transactions, upgrade, work,
 };
-use crate::request::{Handled, Outcome, Request};
-use crate::session::shard_of;
 use crate::{handshake, login};
-
-/// The core that must handle a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// The core that has the client's socket.
-    Any,
-    /// The controller's core.
-    Controller,
-    /// The owner of the partition in the body.
-    Named,
-    /// The owner of the partition that the handle stands for.
-    Handle,
-}
-
-type Handler = fn(Request<'_>) -> Outcome;
-
-/// One kind of request.
-pub struct Row {
-    /// The core that must handle the request.
-    pub scope: Scope,
-    /// The source file of the request's handler.
-    #[cfg_attr(not(test), expect(dead_code, reason = "the page of the wire names it; a test compares"))]
-    pub file: &'static str,
-    pub handle: Handler,
-}
 
 const FILE: &str = file!();
 
+/// The rows of all kinds, for the connections.
+pub static TABLE: Table = {
+    let mut table: Table = [None; _];
+    let mut index = 0;
+    while index < Kind::ALL.len() {
+        let kind = Kind::ALL[index];
+        table[kind as usize] = row(kind);
+        index += 1;
+    }
+    table
+};
+
 /// The row of a kind. `None` for kinds that only brokers send. The match has no wildcard, so a new kind needs
 /// a row to compile.
-pub const fn row(kind: Kind) -> Option<Row> {
+const fn row(kind: Kind) -> Option<Row> {
     let (scope, file, handle): (Scope, _, Handler) = match kind {
         Kind::Hello => (Scope::Any, handshake::FILE, handshake::handle_another),
         Kind::Metadata => (Scope::Any, metadata::FILE, metadata::handle),
@@ -61,8 +45,8 @@ pub const fn row(kind: Kind) -> Option<Row> {
         Kind::Upgrade => (Scope::Controller, upgrade::FILE, upgrade::handle),
         Kind::Authenticate => (Scope::Any, login::FILE, login::handle),
         Kind::Access => (Scope::Controller, access::FILE, access::handle),
-        Kind::Open => (Scope::Named, open::FILE, open::handle),
-        Kind::OpenNear => (Scope::Named, open::FILE, open::handle_near),
+        Kind::Open => (Scope::Named(open::owner_of_named), open::FILE, open::handle),
+        Kind::OpenNear => (Scope::Named(open::owner_of_named), open::FILE, open::handle_near),
         Kind::Mirror => (Scope::Controller, mirrors::FILE, mirrors::handle),
         Kind::Remote => (Scope::Controller, remote::FILE, remote::handle),
         Kind::Close => (Scope::Handle, open::FILE, open::handle_close),
@@ -113,65 +97,6 @@ pub const fn row(kind: Kind) -> Option<Row> {
     Some(Row { scope, file, handle })
 }
 
-/// The shard that must handle a request.
-pub fn route(shard: &Shard, frame: &Frame<'_>) -> u32 {
-    match row(frame.header.kind).map(|row| row.scope) {
-        Some(Scope::Handle) => shard_of(frame.header.handle),
-        Some(Scope::Controller) => HOME_SHARD,
-        Some(Scope::Named) => owner_of_named(shard, frame).unwrap_or(shard.index()),
-        Some(Scope::Any) | None => shard.index(),
-    }
-}
-
-fn owner_of_named(shard: &Shard, frame: &Frame<'_>) -> Option<u32> {
-    let (topic, partition) = open::partition_named_in(frame)?;
-    let id = shard.topics().borrow().get(&topic)?.id;
-    Some(owner(id, partition, shard.cores().count()))
-}
-
-/// Calls the handler of a request, on the shard that must handle it.
-pub fn handle(request: Request<'_>) -> Handled {
-    // An error with number 0 is about the whole connection, so no request may use it.
-    if request.number() == 0 {
-        let message = "request number 0 is reserved for the connection; start at 1";
-        request.session.close_with_error(ErrorCode::MalformedFrame, message);
-        return Handled::Done;
-    }
-    let kind = request.header.kind;
-    let Some(Row { handle, .. }) = row(kind) else {
-        request.session.close_with_error(ErrorCode::UnknownKind, &format!("only a broker may send {kind:?}"));
-        return Handled::Done;
-    };
-    let (timing, has_quotas) = (&request.session.timing, request.shard.security().has_quotas());
-    timing.begin(request.number(), kind);
-    let outcome = if has_quotas { handle_within_quota(request, handle) } else { handle(request) };
-    let handled = outcome.unwrap_or(Handled::Done);
-    if handled == Handled::Done {
-        timing.end();
-    }
-    handled
-}
-
-fn handle_within_quota(request: Request<'_>, handle: Handler) -> Outcome {
-    let (throttle, bytes) = (&request.session.throttle, request.header.payload_len());
-    let rate = match request.header.kind {
-        Kind::Ping | Kind::Credit | Kind::Want | Kind::Settle | Kind::Authenticate => return handle(request),
-        Kind::Produce => Rate::Produce,
-        Kind::Fetch => Rate::Consume,
-        _ => Rate::Requests,
-    };
-    if let Some(rate) = [rate, Rate::Requests].into_iter().find(|rate| !throttle.pause(*rate).is_zero()) {
-        return Ok(Handled::Throttled(rate));
-    }
-    // A refused request counts too.
-    let handled = handle(request).unwrap_or(Handled::Done);
-    if handled == Handled::Done {
-        throttle.charge(Rate::Requests, 1);
-        throttle.charge(Rate::Produce, bytes);
-    }
-    Ok(handled)
-}
-
 fn handle_ping(request: Request<'_>) -> Outcome {
     request.session.reply(Kind::PingReply, request.number(), 0, &());
     Ok(Handled::Done)
@@ -195,14 +120,14 @@ mod tests {
     #[test]
     fn every_request_has_a_row_and_a_line_on_the_page_that_say_the_same() {
         for &kind in Kind::ALL {
-            let (cells, row) = (cells(kind), row(kind));
+            let (cells, row) = (cells(kind), TABLE[kind as usize]);
             assert_eq!(row.is_some(), kind.is_request(), "{kind:?}");
             assert_eq!(row.is_some(), cells[2] == "C → B", "{kind:?}");
             let has_no_body = kind.max_body_bytes() == 0;
             assert!(row.is_none() || has_no_body == cells[3].starts_with("none"), "{kind:?}");
             let file = row.as_ref().map_or(String::new(), |row| format!("`{}`", row.file));
             assert_eq!(cells[5], file, "{kind:?}");
-            let by_handle = row.is_some_and(|row| row.scope == Scope::Handle);
+            let by_handle = row.is_some_and(|row| matches!(row.scope, Scope::Handle));
             assert!(!by_handle || kind as u8 >= 0x10, "{kind:?}: what has a handle comes after Open");
         }
     }

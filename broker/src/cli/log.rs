@@ -18,6 +18,7 @@ const MOVED_AGAIN: &[(&str, &str)] = &[
     ("ringlog_broker_cluster::control", "ringlog_broker_control"),
     ("ringlog_broker_engine::mirrors", "ringlog_broker_offsite::mirrors"),
     ("ringlog_broker_engine::remote", "ringlog_broker_offsite::remote"),
+    ("ringlog_broker_native::connection", "ringlog_broker_native_connection::connection"),
     ("ringlog_broker_amqp", "ringlog_broker_gateway::amqp"),
     ("ringlog_broker_mqtt", "ringlog_broker_gateway::mqtt"),
     ("ringlog_broker_stomp", "ringlog_broker_gateway::stomp"),

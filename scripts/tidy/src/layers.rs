@@ -8,6 +8,7 @@ const FOR_TESTS: &[&str] = &["ringlog-credentials", "ringlog-depth", "ringlog-fu
 
 const BASE: &str = "ringlog-broker-base";
 const CLUSTER: &str = "ringlog-broker-cluster";
+const CONNECTION: &str = "ringlog-broker-native-connection";
 const CONTROL: &str = "ringlog-broker-control";
 const ENGINE: &str = "ringlog-broker-engine";
 const GATEWAY: &str = "ringlog-broker-gateway";
@@ -59,7 +60,8 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("broker/engine", ENGINE, &[BASE, CLUSTER, CONTROL, "ringlog-queue"]),
     ("broker/offsite", OFFSITE, &[BASE, CLUSTER, CONTROL, ENGINE, "ringlog-queue"]),
     // Without `CONTROL`, a protocol cannot bypass the operations: see broker/control/src/inside.rs.
-    ("broker/native", "ringlog-broker-native", &[BASE, ENGINE, OFFSITE]),
+    ("broker/native/connection", CONNECTION, &[BASE, ENGINE]),
+    ("broker/native", "ringlog-broker-native", &[BASE, ENGINE, OFFSITE, CONNECTION]),
     ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE]),
     ("broker/gateway", GATEWAY, &[BASE, ENGINE, "ringlog-client"]),
     // Without `ENGINE`, it reaches records only as a client.

@@ -37,7 +37,7 @@ const FLOORS: &[&[&str]] = &[
     &["cli"],
     &["main"],
 ];
-/// Each of these crates counts as one folder, apart from the folders in `GATEWAYS`.
+/// Each of these crates counts as one folder with the crates in it, apart from the folders in `GATEWAYS`.
 const WHOLE_CRATES: &[&str] = &["control", "demo", "gateway", "native", "kafka", "http", "admin"];
 /// The protocols in `broker/gateway/`.
 const GATEWAYS: &[&str] = &["amqp", "mqtt", "stomp"];
@@ -124,7 +124,8 @@ pub fn check(tree: &Tree) -> Vec<String> {
 fn room(file: &str) -> Option<&str> {
     let (package, inside) = file.split_once("/src/")?;
     let folder = inside.split(['/', '.']).next()?;
-    let whole = package.strip_prefix("broker/").filter(|name| WHOLE_CRATES.contains(name));
+    let outer = package.strip_prefix("broker/").and_then(|path| path.split('/').next());
+    let whole = outer.filter(|name| WHOLE_CRATES.contains(name));
     Some(whole.filter(|_| !GATEWAYS.contains(&folder)).unwrap_or(folder))
 }
 

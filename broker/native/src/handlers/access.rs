@@ -9,12 +9,11 @@ use ringlog_broker_engine::ops::access_changes::{
 };
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::request::{Handled, Outcome, Request};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{AccessReply, AccessRequest};
 use ringlog_security::access::{Access, Change, Key, Principal, Resource};
 use ringlog_security::sasl::credential::Credential;
-
-use crate::request::{Handled, Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

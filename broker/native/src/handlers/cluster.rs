@@ -2,10 +2,9 @@
 
 use ringlog_broker_engine::ops::cluster;
 use ringlog_broker_engine::ops::status::status;
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{ChangeCluster, ChangeClusterReply, DescribeCluster};
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -20,6 +20,7 @@ use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::acks::AckSink;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::request::{Handled, Outcome, Refused, Request};
 use ringlog_kafka::group_log::Committed;
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::{
@@ -27,8 +28,6 @@ use ringlog_protocol::messages::{
 };
 use ringlog_protocol::{Kind, MEMBERS_VERSION};
 use ringlog_storage::PartitionId;
-
-use crate::request::{Handled, Outcome, Refused, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

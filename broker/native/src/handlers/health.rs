@@ -1,9 +1,8 @@
 //! DescribeHealth: what is wrong with which node. This handler runs on the controller's shard.
 
 use ringlog_broker_engine::ops::health;
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::Kind;
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -11,15 +11,14 @@ use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::topics::{Listing, list};
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::request::{Handled, Outcome, Request};
+use ringlog_broker_native_connection::session::Session;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use ringlog_protocol::messages::{
     MetadataReply, MetadataRequest, NodeMetadata, PartitionMetadata, TopicMetadata,
 };
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_replication::cluster::state::PartitionId;
-
-use crate::request::{Handled, Outcome, Request};
-use crate::session::Session;
 
 /// No node has this number: the partition has no leader now.
 const NO_LEADER: u32 = 0;

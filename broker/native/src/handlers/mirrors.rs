@@ -1,10 +1,9 @@
 //! Mirror: copies of the topics of another cluster. This handler runs on the controller's shard.
 
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_broker_offsite::mirrors::administration::{change, describe};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{MirrorAction, MirrorReply, MirrorRequest};
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -1,9 +1,9 @@
 //! The handlers, one file for each kind of request. Each decodes the request, calls one operation, and
 //! encodes the result. The request table calls them on the shard that must handle the request.
+//! The handlers that a record passes are in `connection/src/handlers/`.
 
 pub mod access;
 pub mod cluster;
-pub mod fetch;
 pub mod groups;
 pub mod health;
 pub mod metadata;
@@ -11,12 +11,10 @@ pub mod mirrors;
 pub mod offsets;
 pub mod open;
 pub mod operation;
-pub mod produce;
 pub mod queues;
 pub mod remote;
 pub mod replicas;
 pub mod resume;
-pub mod subscribe;
 pub mod topics;
 pub mod transactions;
 pub mod upgrade;

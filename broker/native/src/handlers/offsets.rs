@@ -1,10 +1,9 @@
 //! ListOffsets: the offset that a position means now.
 
 use ringlog_broker_engine::ops::offsets::{Resolved, resolve};
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{ListOffsets, ListOffsetsReply, Position};
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -5,22 +5,23 @@ use ringlog_broker_base::metadata::topic::owner;
 use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::ops::near::{may_send_to, replica_in};
 use ringlog_broker_engine::ops::partitions::OpenPartition;
+use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::request::{Handled, Outcome, Refused, Request};
 use ringlog_protocol::messages::{FirstOpened, Open, OpenNear, Opened, OpenedNear};
 use ringlog_protocol::{Ack, ErrorCode, Frame, Kind};
 use ringlog_storage::TopicAck;
 
-use crate::request::{Handled, Outcome, Refused, Request};
-
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();
 
-/// The topic and partition in a request that opens one, if its body is valid.
-pub fn partition_named_in(frame: &Frame<'_>) -> Option<(String, u32)> {
+/// The shard of the partition that a request opens, if the body is valid and the topic exists.
+pub fn owner_of_named(shard: &Shard, frame: &Frame<'_>) -> Option<u32> {
     let open = match frame.header.kind {
         Kind::OpenNear => &frame.access::<OpenNear>().ok()?.open,
         _ => frame.access::<Open>().ok()?,
     };
-    Some((open.topic.as_str().to_string(), open.partition.to_native()))
+    let id = shard.topics().borrow().get(open.topic.as_str())?.id;
+    Some(owner(id, open.partition.to_native(), shard.cores().count()))
 }
 
 /// Opens a partition of this shard.

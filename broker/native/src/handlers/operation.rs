@@ -2,10 +2,9 @@
 //! shard.
 
 use ringlog_broker_engine::ops::operation::{cancel_moves, change_settings, describe, plan_balance, replace};
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{Operate, OperateReply};
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

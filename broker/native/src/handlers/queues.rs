@@ -12,12 +12,11 @@ use ringlog_broker_engine::queues::error::QueueError;
 use ringlog_broker_engine::queues::inspection::{self, Described};
 use ringlog_broker_engine::queues::revival::{self, Fate};
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::messages::{Position, QueueAction, QueuePartition, QueueReply, QueueRequest};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::oneshot;
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -1,11 +1,10 @@
 //! Remote: the object store, its restore points, and restores. This handler runs on the controller's shard.
 
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_broker_offsite::remote::administration::change;
 use ringlog_broker_offsite::remote::status::describe;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{RemoteReply, RemoteRequest};
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

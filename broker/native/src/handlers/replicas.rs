@@ -5,10 +5,9 @@ use ringlog_broker_engine::ops::access::check;
 use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_broker_engine::ops::replicas::{of_any_topic, of_topic};
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{DescribeReplicas, DescribeReplicasReply, ReplicaState};
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

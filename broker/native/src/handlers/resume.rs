@@ -1,10 +1,9 @@
 //! Resume: a named producer goes on after a crash.
 
 use ringlog_broker_engine::ops::producers::begin_epoch;
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::Resume;
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

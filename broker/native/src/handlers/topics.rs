@@ -5,13 +5,13 @@ use std::rc::Rc;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic};
 use ringlog_broker_engine::ops::topics;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::request::{Outcome, Request};
+use ringlog_broker_native_connection::session::Session;
 use ringlog_protocol::messages::{AlterTopic, CreateTopic, CreateTopicReply, DeleteTopic};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::cold::ColdCollect;
 
 use crate::handlers::metadata::topic_metadata;
-use crate::request::{Outcome, Request};
-use crate::session::Session;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

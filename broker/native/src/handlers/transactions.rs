@@ -10,11 +10,10 @@ use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::produce::check_for_transaction;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::Kind;
 use ringlog_protocol::internal_topics::TRANSACTIONS_TOPIC;
 use ringlog_protocol::messages::{Join, TransactionAction, TransactionReply, TransactionRequest};
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

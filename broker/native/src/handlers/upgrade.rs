@@ -2,11 +2,10 @@
 //! shard.
 
 use ringlog_broker_engine::ops::cluster::{change_level, releases};
+use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{Upgrade, UpgradeAction};
 use ringlog_replication::levels;
-
-use crate::request::{Outcome, Request};
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

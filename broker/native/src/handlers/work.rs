@@ -12,17 +12,16 @@ use ringlog_broker_engine::queues::worker::{Waits, Worker};
 use ringlog_broker_engine::queues::{self, Piece, Refused, Role, SettleSink};
 use ringlog_broker_engine::shard::acks::AckSink;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native_connection::handlers::subscribe::check_room;
+use ringlog_broker_native_connection::request::{Handled, Outcome, Request};
+use ringlog_broker_native_connection::session::{Flow, Session, Subscription};
+use ringlog_broker_native_connection::working::Working;
 use ringlog_protocol::frame::{GUEST, SOLE};
 use ringlog_protocol::limits::MAX_JOBS;
 use ringlog_protocol::messages::{self, JobOutcome, JobRange, Jobs, Settle, Settled, Want, Work};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::spawn;
 use ringlog_security::access::Rate;
-
-use super::subscribe::check_room;
-use crate::request::{Handled, Outcome, Request};
-use crate::session::{Flow, Session, Subscription};
-use crate::working::Working;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();

@@ -1,7 +1,10 @@
 //! The state of one client on one shard: open partitions, subscriptions, and requests in progress.
 //!
 //! A session belongs to the shard that owns its partitions. Its replies go to the client's socket if that is
-//! on the same core, and otherwise into a mailbox (`forwarded.rs`). Sessions and handlers do not know which.
+//! on the same core, and otherwise into a mailbox (`broker/native/src/forwarded.rs`). Sessions and handlers
+//! do not know which.
+//!
+//! Large methods that only `broker/native/` calls have `#[inline]`, so a quick build does not optimize them.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
@@ -174,6 +177,7 @@ impl Session {
     }
 
     /// The client gets `records_end` as the end of a partition whose log ends at `log_end`.
+    #[inline]
     pub fn told_end(&self, partition: PartitionId, records_end: i64, log_end: i64) {
         let mut told = self.told_ends.borrow_mut();
         told.remove(&partition);
@@ -188,6 +192,7 @@ impl Session {
     }
 
     /// Opens a partition and returns its handle. `None` if the session has too many open partitions.
+    #[inline]
     pub fn open(&self, partition: OpenPartition) -> Option<u32> {
         let mut handles = self.handles.borrow_mut();
         let slot = match self.free_slots.borrow_mut().pop() {
@@ -212,6 +217,7 @@ impl Session {
 
     /// Lets this producer begin its transaction in a partition. The client may have closed the handle while
     /// it waited, and got the same one for another partition.
+    #[inline]
     pub fn joined(&self, handle: u32, partition: PartitionId, producer: (i64, i16)) {
         if self.partition(handle).is_some_and(|open| open.partition().id() == partition) {
             self.joined.borrow_mut().insert(slot_of(handle), producer);
@@ -224,6 +230,7 @@ impl Session {
     }
 
     /// Closes a handle. False if it is not open.
+    #[inline]
     pub fn close_handle(&self, handle: u32) -> bool {
         let closed = self.handles.borrow_mut().get_mut(slot_of(handle)).and_then(Option::take).is_some();
         if closed {
@@ -391,6 +398,7 @@ impl Session {
     }
 
     /// Pushes records to a worker.
+    #[inline]
     pub fn push_jobs(&self, worker: u32, jobs: &Jobs, batches: Vec<Bytes>) {
         let payload = batches.iter().map(Bytes::len).sum();
         self.throttle.charge(Rate::Consume, payload);
@@ -465,6 +473,7 @@ impl AckSink for Session {
 
 /// A ticket is the number of the request.
 impl CommitSink for Session {
+    #[inline]
     fn committed(&self, ticket: u64, outcome: Result<(), ErrorKind>) {
         self.one_acked();
         self.answer_long(Kind::GroupReply, ticket as u32, outcome.map(|()| GroupReply::Done));

@@ -7,7 +7,9 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ringlog_broker_base::cores::ConnectionId;
+use ringlog_broker_base::cores::services::Services;
 use ringlog_broker_base::limits::{DRAIN_WITHIN, STALLED_AFTER};
 use ringlog_broker_base::meters::Listener;
 use ringlog_broker_base::net::client::Client;
@@ -16,10 +18,12 @@ use ringlog_broker_base::net::outbox::Outbox;
 use ringlog_broker_base::net::sending::send_all;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::{Caller, Proof};
+use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::ErrorCode;
 use ringlog_reactor::timeout;
 
+use crate::dispatch::Table;
 use crate::forwarding::Forwarding;
 use crate::receiver::{Ending, Parts, Receiver};
 use crate::session::Session;
@@ -67,10 +71,24 @@ impl Client for Connection {
 }
 
 impl Connection {
-    /// A connection that is not served yet.
-    pub fn new(id: ConnectionId, stream: Stream, caller: Arc<Caller>, shard: &Shard) -> Rc<Connection> {
-        let session = Session::new(shard, id.version, caller.clone());
-        Rc::new(Connection { id, stream, session, forwarding: Forwarding::new(id, caller) })
+    /// Starts the task that serves a client on this core, in this version of the protocol. `welcome` is the
+    /// first reply, unless the client has it already.
+    pub fn start(
+        services: &Services,
+        table: &'static Table,
+        stream: Stream,
+        version: u16,
+        caller: Arc<Caller>,
+        welcome: Option<Bytes>,
+    ) {
+        let shard: Rc<Shard> = services.get();
+        services.get::<Clients>().serve(version, |id| {
+            let session = Session::new(&shard, version, caller.clone());
+            session.outbox().push_pieces(welcome);
+            let forwarding = Forwarding::new(id, caller);
+            let connection = Rc::new(Connection { id, stream, session, forwarding });
+            (connection.clone(), connection.serve(shard, table))
+        });
     }
 
     /// The client's session on this core.
@@ -85,13 +103,14 @@ impl Connection {
     }
 
     /// Serves the client until it disconnects, breaks the protocol, or is disconnected.
-    pub async fn serve(self: Rc<Self>, shard: Rc<Shard>) {
+    async fn serve(self: Rc<Self>, shard: Rc<Shard>, table: &'static Table) {
         let sender = ringlog_reactor::spawn(self.clone().send());
         assert!(!self.session.caller().needs_login(), "a client is served after its login");
         let has_login = matches!(self.session.caller().proof, Proof::Login(_));
         let _expiring = has_login.then(|| ringlog_reactor::spawn(self.clone().expire()));
         let receiver = Receiver::new(Parts {
             shard: &shard,
+            table,
             stream: &self.stream,
             session: &self.session,
             forwarding: &self.forwarding,
@@ -117,6 +136,7 @@ impl Connection {
     }
 
     /// Another core has handled a request.
+    #[inline]
     pub fn forward_handled(&self, number: u64) {
         self.forwarding.handled(number);
     }

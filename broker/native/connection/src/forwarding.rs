@@ -69,6 +69,7 @@ impl Forwarding {
     /// Another core has handled a request.
     ///
     /// # Panics If there is no such request.
+    #[inline]
     pub fn handled(&self, number: u64) {
         let handled = self.under_way.borrow_mut().remove(&number);
         assert!(handled.is_some(), "a request is handled once");

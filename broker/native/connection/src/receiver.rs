@@ -31,10 +31,10 @@ use ringlog_reactor::net::RecvBuf;
 use ringlog_reactor::{Elapsed, Instant, now, timeout};
 use ringlog_security::access::Rate;
 
+use crate::dispatch::{Table, handle, route};
 use crate::forwarding::Forwarding;
 use crate::request::{Handled, Request};
 use crate::session::Session;
-use crate::table::{handle, route};
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
@@ -66,6 +66,7 @@ impl From<Elapsed> for Ending {
 pub struct Parts<'a> {
     /// The shard of the core that has the socket.
     pub shard: &'a Rc<Shard>,
+    pub table: &'a Table,
     pub stream: &'a Stream,
     /// The client's session on this core.
     pub session: &'a Rc<Session>,
@@ -242,22 +243,22 @@ impl<'a> Receiver<'a> {
 
     /// Executes a frame, or returns what it has to wait for. The log may keep the memory of a large batch.
     fn serve(&mut self, front: Front) -> Result<Option<WaitReason>, Ending> {
-        let Parts { shard, session, .. } = self.parts;
+        let Parts { shard, table, session, .. } = self.parts;
         if session.is_busy() {
             return Ok(Some(WaitReason::Busy));
         }
         let bytes = if front.is_reassembled { self.partial.bytes() } else { self.input.bytes() };
         let frame = front.header.frame(bytes);
-        let to = route(shard, &frame);
+        let to = route(table, shard, &frame);
         if to != shard.index() && to < shard.cores().count() {
             return Ok(Some(WaitReason::Elsewhere { shard: to }));
         }
         let handled = if front.is_reassembled && front.header.kind == Kind::Produce && self.partial.is_large()
         {
             let memory = Batch::Owned(self.partial.memory());
-            handle(Request::with_memory(shard, session, front.header, memory, &mut self.verdict))
+            handle(table, Request::with_memory(shard, session, front.header, memory, &mut self.verdict))
         } else {
-            handle(Request::new(shard, session, &frame, &mut self.verdict))
+            handle(table, Request::new(shard, session, &frame, &mut self.verdict))
         };
         if session.is_broken() {
             return Err(Ending::Broken);
