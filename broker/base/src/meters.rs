@@ -37,6 +37,7 @@ impl Listener {
     }
 
     /// The listener's place in a table.
+    #[inline]
     pub fn index(self) -> usize {
         self.0
     }
@@ -85,6 +86,7 @@ pub struct Transferred {
 }
 
 impl AddAssign for Transferred {
+    #[inline]
     fn add_assign(&mut self, more: Transferred) {
         (self.received, self.sent) = (self.received + more.received, self.sent + more.sent);
     }
@@ -130,6 +132,7 @@ impl Meters {
     }
 
     /// This node has appended a batch as the leader.
+    #[inline]
     pub fn appended(&self, topic: u64, records: u64, bytes: usize) {
         let mut topics = self.topics.borrow_mut();
         let traffic = topics.entry(topic).or_default();
@@ -144,6 +147,7 @@ impl Meters {
     }
 
     /// A batch is committed at its ack level.
+    #[inline]
     pub fn acked(&self, ack: Ack, after: Duration) {
         self.acks.borrow_mut()[usize::from(ack == Ack::Disk)].record(after);
     }

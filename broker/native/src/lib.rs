@@ -15,6 +15,6 @@ pub mod login;
 mod table;
 
 #[doc(hidden)]
-pub use ringlog_broker_native_connection::errors;
+pub use ringlog_broker_native_connection::{acks, errors};
 
 pub use self::core::{add_state, serve};

@@ -27,6 +27,7 @@ use ringlog_broker_engine::queues::answers;
 use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_native::acks::spawn_acks;
 use ringlog_broker_offsite::mirrors::registry::Mirrors;
 use ringlog_broker_offsite::remote::drafts::Drafts;
 use ringlog_broker_offsite::remote::registry::Remote;
@@ -104,7 +105,7 @@ pub async fn run(
     let Some(shard) = await_activation(recovered, &plan, &config, security, cores, &inbox).await else {
         return;
     };
-    let (following, freeing) = (shard.clone(), shard.clone());
+    let freeing = shard.clone();
     let (clients, log_bytes) = (Clients::new(&shard), config.storage.coordinator_log_bytes);
     let transactions = Coordinators::<TransactionCoordinator>::new(&shard, log_bytes);
     let (queues, mirrors, loads) = (Queues::new(&shard), Mirrors::new(&shard), Loads::new(&shard));
@@ -126,17 +127,7 @@ pub async fn run(
     shard.set_services(&services);
     let (forwarding, data_dir) = (services.get(), config.data_dir);
     let core = Rc::new(Core { services, forwarding, shard, clients, data_dir, replicating: Cell::default() });
-    let acks = spawn(async move {
-        following.acknowledge().await;
-        if following.replicas().is_some() {
-            let retire = async |home: Rc<Shard>| {
-                if let Some(quorum) = home.quorum() {
-                    quorum.storage_failed().await;
-                }
-            };
-            drop(following.cores().start(HOME_SHARD, retire).await);
-        }
-    });
+    let acks = spawn_acks(core.shard.clone(), Box::pin(report_failed_store(core.shard.clone())));
     core.replicating.set(core.shard.replicas().map(|replicas| {
         let (store, cores) = (core.shard.store().clone(), core.shard.cores().clone());
         spawn(replication::run(replicas.clone(), store, cores))
@@ -160,6 +151,18 @@ pub async fn run(
         core.handle(message);
     }
     drop((acks, coordinators, freed, core.replicating.take()));
+}
+
+/// Notifies the metadata quorum that the store of this shard has failed, if the node belongs to a cluster.
+async fn report_failed_store(shard: Rc<Shard>) {
+    if shard.replicas().is_some() {
+        let retire = async |home: Rc<Shard>| {
+            if let Some(quorum) = home.quorum() {
+                quorum.storage_failed().await;
+            }
+        };
+        drop(shard.cores().start(HOME_SHARD, retire).await);
+    }
 }
 
 async fn await_recovery(

@@ -279,6 +279,7 @@ impl Cores {
     }
 
     /// The shard of this core.
+    #[inline]
     pub fn own(&self) -> u32 {
         self.own
     }

@@ -29,6 +29,7 @@ impl TopicTable {
     }
 
     /// Whether the topic with this id has the logs of coordinators.
+    #[inline]
     pub fn is_internal(&self, id: u64) -> bool {
         self.internal.contains(&id)
     }

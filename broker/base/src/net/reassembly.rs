@@ -60,22 +60,26 @@ pub struct PartialFrame {
 
 impl PartialFrame {
     /// Whether there is no frame.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
 
     /// The bytes of the frame so far.
+    #[inline]
     pub fn bytes(&self) -> &[u8] {
         if self.is_large() { &self.bytes[LEAD_BYTES..] } else { &self.bytes }
     }
 
     /// Whether the frame has memory of its own.
+    #[inline]
     pub fn is_large(&self) -> bool {
         self.permit.is_some()
     }
 
     /// How many bytes can be received into the memory of a large frame before it is complete or needs more
     /// memory. Zero for other frames.
+    #[inline]
     pub fn missing(&self) -> usize {
         match (&self.permit, frame_len(self.bytes())) {
             (Some(permit), Ok(Some(whole))) => whole.min(permit.bytes()) - self.bytes().len(),

@@ -117,6 +117,7 @@ impl Security {
     }
 
     /// What was decided is valid while this stays the same.
+    #[inline]
     pub fn version(&self) -> u64 {
         self.version.get()
     }
@@ -127,6 +128,7 @@ impl Security {
     }
 
     /// Whether any client has a quota.
+    #[inline]
     pub fn has_quotas(&self) -> bool {
         self.has_quotas.get()
     }

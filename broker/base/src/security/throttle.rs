@@ -39,11 +39,17 @@ impl Throttle {
         if !self.security.has_quotas() {
             return None;
         }
-        if self.version.replace(self.security.version()) != self.security.version() {
-            self.buckets.replace(Rate::ALL.iter().map(|rate| self.find(*rate)).collect());
-            self.turns.take();
+        if self.version.get() != self.security.version() {
+            self.refresh();
         }
         self.buckets.borrow()[rate as usize].as_deref().map(work)
+    }
+
+    /// Finds the client's buckets again, after a change of the quotas.
+    fn refresh(&self) {
+        self.version.set(self.security.version());
+        self.buckets.replace(Rate::ALL.iter().map(|rate| self.find(*rate)).collect());
+        self.turns.take();
     }
 
     fn find(&self, rate: Rate) -> Option<Arc<Bucket>> {
@@ -67,6 +73,7 @@ impl Throttle {
     }
 
     /// Counts bytes, requests or partitions.
+    #[inline]
     pub fn charge(&self, rate: Rate, amount: usize) {
         self.with(rate, |bucket| {
             bucket.charge(amount);
@@ -90,6 +97,7 @@ impl Throttle {
     }
 
     /// How long the client's next request has to wait.
+    #[inline]
     pub fn pause(&self, rate: Rate) -> Duration {
         let pause = |bucket: &Bucket| {
             let turn = self.turns.get()[rate as usize];

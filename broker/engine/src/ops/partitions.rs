@@ -211,17 +211,20 @@ impl Reader {
     }
 
     /// Whether the client reads at a follower.
+    #[inline]
     pub(crate) fn is_near(&self) -> bool {
         self.followed.is_some()
     }
 
     /// Whether that follower is out of sync now, or has another leader, who may have cut its log.
+    #[inline]
     pub(crate) fn must_leave(&self, shard: &Shard) -> bool {
         let epoch_now = || shard.replicas()?.followed(self.partition.id()).map(|(_, epoch)| epoch);
         self.is_near() && epoch_now() != self.followed
     }
 
     /// Checks that the client may still read.
+    #[inline]
     pub(crate) fn check_again(&self, shard: &Shard) -> Result<(), Denied> {
         self.rights.check::<to::Consume>(shard, &self.caller).map(drop)
     }

@@ -187,6 +187,7 @@ impl HasKind for ProduceError {
 }
 
 impl Batch<'_> {
+    #[inline]
     pub fn bytes(&self) -> &[u8] {
         match self {
             Batch::Received(bytes) => bytes,
@@ -194,6 +195,7 @@ impl Batch<'_> {
         }
     }
 
+    #[inline]
     fn append(
         self,
         shard: &Shard,
@@ -211,6 +213,7 @@ impl Batch<'_> {
 ///
 /// # Errors
 /// [`ProduceError::Internal`] or [`ProduceError::Mirrored`].
+#[inline]
 pub fn check_topic(shard: &Shard, partition: &LedPartition) -> Result<(), ProduceError> {
     match shard.topics().borrow().is_internal(partition.id().topic) {
         true => Err(ProduceError::Internal),
@@ -228,6 +231,7 @@ pub fn check_for_transaction(shard: &Shard, partition: &LedPartition) -> Result<
 }
 
 /// Whether this node takes batches for the partition now.
+#[inline]
 pub(super) fn admit(shard: &Shard, partition: &Partition) -> Result<(), ProduceError> {
     match shard.replicas() {
         // Other nodes lead now. Clients must look for them, and not wait until this one runs again.
@@ -320,6 +324,7 @@ fn check_of(partition: &Partition, checks: Checks) -> Check {
 }
 
 /// A batch belongs to the open transaction of its producer, begins one that has the partition, or neither.
+#[inline]
 fn check_transaction(
     partition: &Partition,
     header: &BatchHeader,
@@ -343,6 +348,7 @@ fn may_pass(shard: &Shard, partition: &Partition, error: &SequenceError, checks:
 }
 
 /// Checks what the topic wants of records. The header may get the broker's time.
+#[inline]
 fn check_for_topic(
     partition: &Partition,
     header: &mut BatchHeader,

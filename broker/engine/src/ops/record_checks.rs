@@ -83,23 +83,33 @@ pub(super) fn check_here(shard: &Shard, header: &BatchHeader, batch: &[u8], chec
     (!needs_ids || schema_ids::are_known(shard, topic, schema_demand, batch)).then_some(verdict)
 }
 
+#[inline]
 fn read_here(done: &Decompressed, header: &BatchHeader, batch: &[u8], limit: usize) -> Option<Verdict> {
     if header.record_count as usize > MAX_CHECK_STEPS {
         return None;
     }
     if header.compression() != Some(Compression::None) {
-        let (most_packed, most_unpacked) = SHARD_CHECK_BYTES;
-        let codec = header.compression().filter(|_| batch.len() <= most_packed && done.has_room())?;
-        let (walked, bytes) = check_quickly(header, codec, records_section(batch), limit.min(most_unpacked));
-        done.add(bytes);
-        // A batch that fails here goes to a worker, which finds the reason.
-        return walked.map(Ok);
+        return read_compressed_here(done, header, batch, limit);
     }
     match check_records(header, records_section(batch), MAX_CHECK_STEPS) {
         Ok(walked) => walked.map(Ok),
         // A wrong checksum means corruption in transit. Otherwise the producer made an invalid batch.
         Err(error) => Some(Err(verify_crc(header, batch).map_or_else(Unreadable::from, |()| error.into()))),
     }
+}
+
+fn read_compressed_here(
+    done: &Decompressed,
+    header: &BatchHeader,
+    batch: &[u8],
+    limit: usize,
+) -> Option<Verdict> {
+    let (most_packed, most_unpacked) = SHARD_CHECK_BYTES;
+    let codec = header.compression().filter(|_| batch.len() <= most_packed && done.has_room())?;
+    let (walked, bytes) = check_quickly(header, codec, records_section(batch), limit.min(most_unpacked));
+    done.add(bytes);
+    // A batch that fails here goes to a worker, which finds the reason.
+    walked.map(Ok)
 }
 
 /// Checks a batch on a worker thread, and returns its memory.

@@ -28,6 +28,7 @@ pub enum InvalidTimestamp {
 
 /// Checks the timestamps of a batch, or sets them to the broker's clock, as the topic's type says. A record
 /// without a timestamp (-1) is never too old.
+#[inline]
 pub fn check_or_give(
     config: &PartitionConfig,
     header: &mut BatchHeader,

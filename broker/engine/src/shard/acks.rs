@@ -71,12 +71,14 @@ impl PendingAcks {
         PendingAcks { level, meters: Rc::clone(meters), queues: RefCell::default() }
     }
 
+    #[inline]
     fn give(&self, ack: PendingAck) {
         self.meters.acked(self.level, turn_began() - ack.since);
         ack.sink.acked(ack.ticket, ack.appended.base_offset, ack.start_offset);
     }
 
     /// Notifies `sink` when an append to `partition` is committed. Now, everything before `committed` is.
+    #[inline]
     pub fn wait_for(
         &self,
         partition: &Partition,
@@ -113,6 +115,7 @@ impl PendingAcks {
     }
 
     /// Acknowledges the requests of one partition whose batches are before `committed`.
+    #[inline]
     pub fn answer(&self, partition: &Partition, committed: i64) {
         while let Some(ack) = self.next_if(partition, |ack| ack.appended.last_offset < committed) {
             self.give(ack);

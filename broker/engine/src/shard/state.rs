@@ -130,6 +130,7 @@ impl Shard {
     }
 
     /// Who clients are, and what they may do.
+    #[inline]
     pub fn security(&self) -> &Rc<Security> {
         &self.security
     }
@@ -140,11 +141,13 @@ impl Shard {
     }
 
     /// What the shard counts for metrics.
+    #[inline]
     pub fn meters(&self) -> &Rc<Meters> {
         &self.meters
     }
 
     /// This shard's number.
+    #[inline]
     pub fn index(&self) -> u32 {
         self.cores.own()
     }
@@ -190,6 +193,7 @@ impl Shard {
     }
 
     /// This core's copy of the topic table.
+    #[inline]
     pub fn topics(&self) -> &RefCell<TopicTable> {
         &self.topics
     }
@@ -291,6 +295,7 @@ impl Shard {
     }
 
     /// What the record checks of this turn have cost.
+    #[inline]
     pub(crate) fn decompressed(&self) -> &Decompressed {
         &self.decompressed
     }
@@ -334,6 +339,7 @@ impl Shard {
 
     /// How far a partition is committed: the durable end counts for `disk` requests, and the log end for
     /// `memory` requests.
+    #[inline]
     pub fn committed(&self, partition: &Partition) -> Ends {
         match &self.replicas {
             None => Ends { log_end: partition.log_end(), durable_end: partition.durable_end() },
@@ -359,6 +365,7 @@ impl Shard {
     }
 
     /// Notifies `sink` when a batch is on stable storage, on every in-sync replica.
+    #[inline]
     pub fn ack_on_disk(&self, partition: &Partition, appended: Appended, sink: (Rc<dyn AckSink>, u64)) {
         self.store.request_commit();
         self.disk_acks.wait_for(partition, appended, self.committed(partition).durable_end, sink);
@@ -371,7 +378,6 @@ impl Shard {
 
     /// Acknowledges requests as their batches are committed. Ends when the store has failed, and refuses all
     /// requests then.
-    #[boxed]
     pub async fn acknowledge(&self) {
         let acks = [&self.disk_acks, &self.memory_acks];
         loop {
@@ -425,6 +431,7 @@ impl Shard {
     }
 
     /// Whether new records are refused because the node is stopping.
+    #[inline]
     pub fn is_stopping(&self) -> bool {
         self.stopping.get()
     }

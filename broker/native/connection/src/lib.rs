@@ -6,6 +6,8 @@
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]
+pub mod acks;
+#[doc(hidden)]
 pub mod connection;
 #[doc(hidden)]
 pub mod dispatch;
