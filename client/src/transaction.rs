@@ -8,7 +8,7 @@ use std::time::Duration;
 use ringlog_protocol::batch::Compression;
 use ringlog_protocol::messages::{TransactionAction, TransactionReply, TransactionRequest};
 
-use crate::driver::command::{Command, CommandSender};
+use crate::driver::command::CommandSender;
 use crate::error::{AdminError, ErrorCode, Refusal, TransactionError};
 use crate::group::{GroupConsumer, Rewind};
 use crate::name::check_name;
@@ -323,5 +323,9 @@ async fn transact(
     action: TransactionAction,
 ) -> Result<TransactionReply, AdminError> {
     let ask = TransactionRequest { id: id.to_owned(), action };
-    commands.request(|reply| Command::Transact { ask, reply }).await
+    let asking = commands.request(|engine, reply| async move {
+        let answer = engine.transact(&ask, &|| !reply.is_closed()).await;
+        reply.send(answer);
+    });
+    asking.await
 }

@@ -13,7 +13,7 @@ use ringlog_protocol::messages::{
 use super::cluster::{ClusterInfo, GroupMember, ReplicaState};
 use super::info::{GroupInfo, OffsetInfo, TopicInfo};
 use super::upgrade::UpgradeInfo;
-use crate::driver::command::{Command, CommandSender, ReplyTo};
+use crate::driver::command::CommandSender;
 use crate::driver::connection::{Connection, unexpected_reply};
 use crate::driver::next_leader::{NextLeader, is_without_leader};
 use crate::driver::node_shard::NodeShard;
@@ -222,14 +222,12 @@ pub(super) async fn ask_group(
 ) -> Result<GroupReply, AdminError> {
     check_name("the name of a group", name)?;
     let request = GroupRequest { group: name.to_owned(), action }.into();
-    let command = |reply: ReplyTo<GroupReply, AdminError>| {
-        Command::request(|pool| async move {
-            let answer =
-                coordinators::ask_group(&pool, &request, NEXT_LEADER_WITHIN, || !reply.is_closed()).await;
-            reply.send(answer);
-        })
-    };
-    commands.request(command).await
+    let asking = commands.request(|engine, reply| async move {
+        let is_wanted = || !reply.is_closed();
+        let answer = coordinators::ask_group(&engine.pool, &request, NEXT_LEADER_WITHIN, &is_wanted).await;
+        reply.send(answer);
+    });
+    asking.await
 }
 
 /// Looks up the offset that a position means now. Waits at most `patience` for the partition's leader.

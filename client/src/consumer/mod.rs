@@ -20,7 +20,7 @@ use std::task::{Context, Poll};
 
 use futures_core::Stream;
 
-use crate::driver::command::{Command, CommandSender};
+use crate::driver::command::CommandSender;
 use crate::error::{AdminError, ConsumeError, OpenError, PartitionError};
 use crate::platform::boxed;
 use crate::platform::cold::ColdCollect;
@@ -143,13 +143,12 @@ impl ConsumerBuilder {
             partitions.sort_unstable();
             partitions.dedup();
         }
-        let open = |reply| Command::OpenConsumer {
-            topic: Arc::clone(&topic),
-            plan,
-            commands: commands.clone(),
-            reply,
-        };
-        let (endpoint, topic_id) = commands.request(open).await?;
+        let name = Arc::clone(&topic);
+        let own = commands.clone();
+        let opening = commands.request(|engine, reply| async move {
+            reply.send(engine.open_consumer(name, plan, own).await);
+        });
+        let (endpoint, topic_id) = opening.await?;
         Ok(Consumer { reader: Reader::new(Arc::new(endpoint), None), topic, topic_id })
     }
 }

@@ -34,7 +34,7 @@ pub(super) async fn give_back(pool: &Arc<Pool>, member: &Membership) {
             continue;
         }
         let is_free = |id| free.binary_search(&id).is_ok();
-        if let Err(error) = commit_processed(pool, member, is_free, NEXT_LEADER_WITHIN).await {
+        if let Err(error) = commit_processed(pool, member, &is_free, NEXT_LEADER_WITHIN).await {
             let group = &member.plan.group;
             tracing::warn!(group, %error, "partitions go to other members, which begin at the last commit");
         }

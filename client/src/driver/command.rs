@@ -9,85 +9,33 @@
 //! rings the doorbell.
 //!
 //! The crate that awaits a future compiles it. So each public function that sends a command awaits a private
-//! one with `#[boxed(Send + Sync)]`, and the crates of applications do not compile the command and its work
-//! again.
+//! one with `#[boxed(Send + Sync)]`, and a release compiles the command and its work once.
 //!
 //! After fork(2), the child has no driver. So it does not wait for replies, and all its endpoints are closed.
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use ringlog_protocol::messages::{TransactionReply, TransactionRequest};
 
+use super::Engine;
 use super::doorbell::{Doorbell, EndpointId, Shared};
 use super::pool::Pool;
 use super::runtime::EventLoop;
 use crate::block_on;
-use crate::consumer::inbox::Inbox;
-use crate::consumer::plan::{ConsumerPlan, MemberPlan};
-use crate::error::{AdminError, ConnectError, OpenError};
-use crate::group::membership::Joined;
+use crate::error::ConnectError;
 use crate::limits;
 use crate::platform::{mailbox, oneshot, process_id};
-use crate::producer::accumulator::{Accumulator, ProducerSettings};
 
 /// Takes the reply to one command. The receiver may have been dropped.
-pub(crate) type ReplyTo<T, E> = oneshot::Sender<Result<T, E>>;
+type ReplyTo<T, E> = oneshot::Sender<Result<T, E>>;
 
-#[derive(Debug)]
-pub(crate) enum Command {
-    /// Work that needs only the driver's connections.
-    Request(Request),
-    JoinGroup {
-        plan: MemberPlan,
-        commands: CommandSender,
-        reply: ReplyTo<(Endpoint<Inbox>, Joined), AdminError>,
-    },
-    /// Asks the broker that has a transactional id.
-    Transact {
-        ask: TransactionRequest,
-        reply: ReplyTo<TransactionReply, AdminError>,
-    },
-    OpenProducer {
-        topic: Arc<str>,
-        settings: ProducerSettings,
-        /// The name that the producer keeps over restarts.
-        name: Option<Arc<str>>,
-        commands: CommandSender,
-        reply: ReplyTo<Endpoint<Accumulator>, OpenError>,
-    },
-    CloseProducer {
-        id: EndpointId,
-        deadline: Duration,
-        reply: ReplyTo<(), ()>,
-    },
-    OpenConsumer {
-        topic: Arc<str>,
-        plan: ConsumerPlan,
-        commands: CommandSender,
-        /// Also the id of the topic.
-        reply: ReplyTo<(Endpoint<Inbox>, u64), OpenError>,
-    },
-}
+/// Makes a task of the driver. As a closure, it is compiled only into programs that send it.
+pub(crate) struct Command(pub Box<dyn FnOnce(Arc<Engine>) -> BoxFuture<'static, ()> + Send + Sync>);
 
-impl Command {
-    /// A command that runs `work` as a task of the driver. `work` sends its reply itself.
-    pub fn request<F>(work: impl FnOnce(Arc<Pool>) -> F + Send + Sync + 'static) -> Command
-    where
-        F: Future<Output = ()> + Send + 'static,
-    {
-        Command::Request(Request(Box::new(|pool| Box::pin(work(pool)))))
-    }
-}
-
-/// Makes the future of a [`Command::Request`].
-pub(crate) struct Request(pub Box<dyn FnOnce(Arc<Pool>) -> BoxFuture<'static, ()> + Send + Sync>);
-
-impl fmt::Debug for Request {
+impl fmt::Debug for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Request")
+        f.write_str("Command")
     }
 }
 
@@ -127,29 +75,33 @@ impl CommandSender {
         self.process == process_id()
     }
 
-    /// Sends a command and waits for the reply. `None`: the driver has ended.
-    pub async fn ask<T, E>(&self, command: impl FnOnce(ReplyTo<T, E>) -> Command) -> Option<Result<T, E>> {
+    /// False: the driver has ended.
+    async fn send(&self, command: Command) -> bool {
         if !self.has_driver() {
-            return None;
+            return false;
         }
         self.remember();
-        let (reply, answer) = oneshot::channel();
-        self.queue.send(command(reply)).await.ok()?;
-        answer.await
+        self.queue.send(command).await.is_ok()
     }
 
-    /// As `ask`, but returns `ConnectError::Closed` if the driver has ended.
-    pub async fn request<T, E: From<ConnectError>>(
+    /// Runs `work` as a task of the driver, and waits for the reply that it sends. The error is
+    /// `ConnectError::Closed` if the driver has ended.
+    pub async fn request<T, E, F>(
         &self,
-        command: impl FnOnce(ReplyTo<T, E>) -> Command,
-    ) -> Result<T, E> {
-        match self.ask(command).await {
-            Some(answer) => answer,
-            None => Err(E::from(ConnectError::Closed)),
-        }
+        work: impl FnOnce(Arc<Engine>, ReplyTo<T, E>) -> F + Send + Sync + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<ConnectError> + Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let (reply, answer) = oneshot::channel();
+        let is_sent = self.send(Command(Box::new(|engine| Box::pin(work(engine, reply))))).await;
+        let answer = if is_sent { answer.await } else { None };
+        answer.unwrap_or_else(|| Err(ConnectError::Closed.into()))
     }
 
-    /// Runs `work` as a task of the driver, and returns its result. The task goes on if this is dropped.
+    /// As `request`, for work that needs only the connections. The task goes on if this is dropped.
     pub async fn call<T, E, F>(
         &self,
         work: impl FnOnce(Arc<Pool>) -> F + Send + Sync + 'static,
@@ -159,7 +111,7 @@ impl CommandSender {
         E: From<ConnectError> + Send + 'static,
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
-        self.request(|reply| Command::request(|pool| async move { reply.send(work(pool).await) })).await
+        self.request(|engine, reply| async move { reply.send(work(Arc::clone(&engine.pool)).await) }).await
     }
 
     /// Asks the driver to check an endpoint's shared state. False: the driver has ended.
@@ -197,6 +149,8 @@ impl<S: Shared> Drop for Endpoint<S> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::block_on::block_on_timeout;
 
@@ -205,9 +159,8 @@ mod tests {
         let (mut sender, _receiver) = CommandSender::new();
         assert!(sender.ring(1));
         sender.process += 1;
-        let close = |reply| Command::CloseProducer { id: 1, deadline: Duration::ZERO, reply };
-        let asked = block_on_timeout(Duration::from_secs(5), sender.ask(close));
-        assert!(matches!(asked, Some(None)));
+        let asked = block_on_timeout(Duration::from_secs(5), sender.call(|_| async { Ok(()) }));
+        assert!(matches!(asked, Some(Err(ConnectError::Closed))));
         assert!(!sender.ring(1));
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use ringlog_protocol::messages::{GroupAction, GroupOffset, GroupReply, MemberRequest, TransactionReply};
 
-use super::coordinators::ask_group;
+use super::coordinators::{IsWanted, ask_group};
 use super::pool::Pool;
 use crate::consumer::event::TopicPartition;
 use crate::consumer::inbox::{Offset, QueueId};
@@ -47,7 +47,7 @@ pub(crate) async fn commit(
     member: &Membership,
     commit: Commit,
     patience: Duration,
-    is_wanted: impl Fn() -> bool,
+    is_wanted: &IsWanted<'_>,
 ) -> Result<bool, AdminError> {
     within(pool, patience, async {
         let _turn = Turn::of(member).await;
@@ -60,7 +60,7 @@ pub(crate) async fn commit(
 pub(super) async fn commit_processed(
     pool: &Arc<Pool>,
     member: &Membership,
-    is_meant: impl Fn(QueueId) -> bool,
+    is_meant: &(dyn Fn(QueueId) -> bool + Sync),
     patience: Duration,
 ) -> Result<(), AdminError> {
     if member.plan.commits().is_manual {
@@ -70,7 +70,7 @@ pub(super) async fn commit_processed(
         let _turn = Turn::of(member).await;
         let commit =
             Commit { snapshot: member.inbox.with(|queues| queues.snapshot(is_meant)), transaction: None };
-        store(pool, member, commit, patience, || true).await.map(drop)
+        store(pool, member, commit, patience, &|| true).await.map(drop)
     })
     .await
 }
@@ -81,7 +81,7 @@ pub(super) async fn commit_regularly(pool: &Arc<Pool>, member: &Membership) {
     loop {
         pool.runtime.sleep(member.plan.commit_interval).await;
         let (stored, group) =
-            (commit_processed(pool, member, |_| true, NEXT_LEADER_WITHIN).await, &member.plan.group);
+            (commit_processed(pool, member, &|_| true, NEXT_LEADER_WITHIN).await, &member.plan.group);
         match &stored {
             Err(error) if !is_failing => tracing::warn!(group, %error, "the offsets cannot be committed now"),
             Ok(()) if is_failing => tracing::info!(group, "the offsets are committed again"),
@@ -101,7 +101,7 @@ pub(super) async fn committed(
     let mut partitions: BTreeMap<String, Vec<u32>> = BTreeMap::new();
     wanted.for_each(|name| partitions.entry(name.topic.to_string()).or_default().push(name.partition));
     let request = member.request(GroupAction::Offsets { partitions: partitions.into_iter().collect() });
-    let GroupReply::Offsets { offsets } = ask_group(pool, &request, patience, || true).await? else {
+    let GroupReply::Offsets { offsets } = ask_group(pool, &request, patience, &|| true).await? else {
         return Err(AdminError::BadAnswer { reason: "it has no offsets".into() });
     };
     let by_name = |one: GroupOffset| (TopicPartition::new(one.topic, one.partition), one.offset);
@@ -122,7 +122,7 @@ async fn store(
     member: &Membership,
     Commit { mut snapshot, transaction }: Commit,
     patience: Duration,
-    is_wanted: impl Fn() -> bool,
+    is_wanted: &IsWanted<'_>,
 ) -> Result<bool, AdminError> {
     let mut is_whole = true;
     loop {
@@ -131,7 +131,7 @@ async fn store(
             return Ok(is_whole);
         }
         let request = request_for(member, &snapshot.offsets, transaction.as_ref());
-        match ask_group(pool, &request, patience, &is_wanted).await {
+        match ask_group(pool, &request, patience, is_wanted).await {
             Ok(_) => break,
             // The member has another epoch since, or is lost. The next heartbeat finds out.
             Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UnknownMember => {

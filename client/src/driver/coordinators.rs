@@ -14,13 +14,16 @@ use crate::error::AdminError;
 use crate::limits::COORDINATOR_WITHIN;
 use crate::session::Reply;
 
-/// Asks the broker that has a consumer group. The request is not sent any more when `is_wanted` returns
-/// false: a commit that the application has given up must not arrive after a later one.
+/// A request is not sent any more when this returns false: a commit that the application has given up must
+/// not arrive after a later one.
+pub(crate) type IsWanted<'a> = dyn Fn() -> bool + Sync + 'a;
+
+/// Asks the broker that has a consumer group.
 pub(crate) async fn ask_group(
     pool: &Arc<Pool>,
     request: &MemberRequest,
     patience: Duration,
-    is_wanted: impl Fn() -> bool,
+    is_wanted: &IsWanted<'_>,
 ) -> Result<GroupReply, AdminError> {
     let send = |connection: Arc<Connection>| async move { connection.ask_group(request).await };
     match ask(pool, (GROUPS_TOPIC, &request.request.group), send, patience, is_wanted).await? {
@@ -33,7 +36,7 @@ pub(crate) async fn ask_group(
 pub(crate) async fn transact(
     pool: &Arc<Pool>,
     request: &TransactionRequest,
-    is_wanted: impl Fn() -> bool,
+    is_wanted: &IsWanted<'_>,
 ) -> Result<TransactionReply, AdminError> {
     let log = (TRANSACTIONS_TOPIC, request.id.as_str());
     let send =
@@ -51,7 +54,7 @@ async fn ask<F: Future<Output = Result<Reply, RequestError>>>(
     (log, name): (&str, &str),
     send: impl Fn(Arc<Connection>) -> F,
     patience: Duration,
-    is_wanted: impl Fn() -> bool,
+    is_wanted: &IsWanted<'_>,
 ) -> Result<Reply, AdminError> {
     let mut next_leader = NextLeader::within(patience);
     loop {

@@ -149,7 +149,7 @@ async fn commit_first(
         let action = GroupAction::Commit { member: id, epoch, offsets: offsets.clone() };
         let topic_ids = vec![topic_id; offsets.len()];
         let request = MemberRequest { is_first: true, topic_ids, ..member.request(action) };
-        match ask_group(pool, &request, NEXT_LEADER_WITHIN, || true).await {
+        match ask_group(pool, &request, NEXT_LEADER_WITHIN, &|| true).await {
             Err(error) if error.has_code(ErrorCode::UnknownMember) && now() < until => {
                 member.beat_now().await
             }

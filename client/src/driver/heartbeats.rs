@@ -45,6 +45,6 @@ async fn attend(pool: Arc<Pool>, member: Arc<Membership>, mut pause: Duration) {
 
 /// Sends one heartbeat. Returns when the next one is due.
 async fn beat(pool: &Arc<Pool>, member: &Membership) -> Result<Duration, AdminError> {
-    let answer = ask_group(pool, &member.heartbeat(pool.client_id()), NEXT_LEADER_WITHIN, || true).await;
+    let answer = ask_group(pool, &member.heartbeat(pool.client_id()), NEXT_LEADER_WITHIN, &|| true).await;
     member.take(answer)
 }

@@ -15,6 +15,7 @@ use crate::consumer::plan::MemberPlan;
 use crate::error::AdminError;
 use crate::group::membership::{Joined, Membership};
 use crate::limits::TOPICS_CHECKED_EVERY;
+use crate::platform::cold::ColdSort;
 use crate::platform::now;
 
 /// Joins a group. The member reads from then on.
@@ -41,7 +42,7 @@ async fn wanted_topics(pool: &Arc<Pool>, plan: &MemberPlan) -> Result<Vec<String
         let all = pool.current_metadata(None).await?.into_iter().map(|topic| topic.name);
         topics.extend(all.filter(|name| !is_internal(name) && pattern.is_match(name)));
     }
-    topics.sort_unstable();
+    topics.sort_cold_by(Ord::cmp);
     topics.dedup();
     Ok(topics)
 }
@@ -105,7 +106,7 @@ pub(crate) async fn leave(
     };
     // The commit and the last heartbeat need some of the time.
     let _ = pool.runtime.timeout(deadline - (deadline / 4).min(Duration::from_secs(2)), settled).await;
-    let committing = commit_processed(pool, member, |_| true, left() / 2);
+    let committing = commit_processed(pool, member, &|_| true, left() / 2);
     let committed = pool.runtime.timeout(left(), committing).await;
     member.leave();
     let _ = pool.runtime.timeout(left(), member.left()).await;

@@ -69,9 +69,10 @@ use crate::limits;
 use crate::producer::accumulator::{Accumulator, ProducerSettings};
 use crate::producer::topic_rules::{BatchLimits, TopicRules};
 use crate::statistics::Counters;
-use command::{Command, CommandReceiver, CommandSender, Endpoint, Request};
+use command::{Command, CommandReceiver, CommandSender, Endpoint};
 use config::DriverConfig;
 use consumers::ConsumerEntry;
+use coordinators::IsWanted;
 use doorbell::{Bell, Doorbell, EndpointId};
 use lock::Lock;
 use next_leader::{NextLeader, is_temporary};
@@ -99,9 +100,10 @@ async fn report(runtime: Arc<Runtime>, counters: Counters) {
     }
 }
 
-struct Engine {
+/// The state of a driver. Each [`Command`] gets it.
+pub(crate) struct Engine {
     runtime: Arc<Runtime>,
-    pool: Arc<Pool>,
+    pub pool: Arc<Pool>,
     counters: Counters,
     endpoints: Lock<BTreeMap<EndpointId, EndpointEntry>>,
     last_endpoint: AtomicU64,
@@ -130,7 +132,7 @@ struct ProducerEntry {
 
 impl Engine {
     /// Runs until the last command sender is dropped and all remaining batches are sent or given up.
-    pub async fn run(runtime: &Arc<Runtime>, config: DriverConfig, commands: CommandReceiver) {
+    async fn run(runtime: &Arc<Runtime>, config: DriverConfig, commands: CommandReceiver) {
         let reporting = runtime.spawn_cancellable(report(Arc::clone(runtime), config.counters.clone()));
         let engine = Arc::new(Self {
             runtime: Arc::clone(runtime),
@@ -147,8 +149,8 @@ impl Engine {
         let doorbell = Arc::clone(&commands.doorbell);
         let answering = runtime.spawn_cancellable(async move { answering.answer_doorbell(&doorbell).await });
         let watching = runtime.spawn_cancellable(Arc::clone(&engine).watch_topics());
-        while let Some(command) = commands.queue.recv().await {
-            runtime.spawn(Arc::clone(&engine).execute(command));
+        while let Some(Command(start)) = commands.queue.recv().await {
+            runtime.spawn(start(Arc::clone(&engine)));
         }
         drop((answering, watching, reporting));
         // Endpoints that were dropped have rung; nothing else reads those rings now.
@@ -164,31 +166,11 @@ impl Engine {
         engine.pool.close();
     }
 
-    async fn execute(self: Arc<Self>, command: Command) {
-        match command {
-            Command::Request(Request(work)) => work(Arc::clone(&self.pool)).await,
-            Command::JoinGroup { plan, commands, reply } => reply.send(self.join(plan, commands).await),
-            Command::Transact { ask, reply } => {
-                let answer = self.transact(&ask, || !reply.is_closed()).await;
-                reply.send(answer);
-            }
-            Command::OpenProducer { topic, settings, name, commands, reply } => {
-                reply.send(self.open_producer(topic, settings, name, commands).await);
-            }
-            Command::CloseProducer { id, deadline, reply } => {
-                self.retire(id, deadline).await;
-                reply.send(Ok(()));
-            }
-            Command::OpenConsumer { topic, plan, commands, reply } => {
-                reply.send(self.open_consumer(topic, plan, commands).await)
-            }
-        }
-    }
-
-    async fn transact(
+    /// Asks the broker that has a transactional id.
+    pub async fn transact(
         &self,
         ask: &TransactionRequest,
-        is_wanted: impl Fn() -> bool,
+        is_wanted: &IsWanted<'_>,
     ) -> Result<TransactionReply, AdminError> {
         match ask.action {
             TransactionAction::Begin { .. } => {
@@ -196,11 +178,12 @@ impl Engine {
                     .in_turn(ask.id.clone(), coordinators::transact(&self.pool, ask, is_wanted))
                     .await
             }
-            _ => coordinators::transact(&self.pool, ask, || true).await,
+            _ => coordinators::transact(&self.pool, ask, &|| true).await,
         }
     }
 
-    async fn open_producer(
+    /// A producer with a `name` keeps it over restarts.
+    pub async fn open_producer(
         &self,
         topic: Arc<str>,
         mut settings: ProducerSettings,
@@ -265,7 +248,8 @@ impl Engine {
         Ok(Endpoint { id, commands, shared })
     }
 
-    async fn open_consumer(
+    /// Also returns the id of the topic.
+    pub async fn open_consumer(
         &self,
         topic: Arc<str>,
         plan: ConsumerPlan,
@@ -276,7 +260,8 @@ impl Engine {
         Ok((endpoint, checked.start(&self.pool).await))
     }
 
-    async fn join(
+    /// Joins a consumer group.
+    pub async fn join(
         &self,
         plan: MemberPlan,
         commands: CommandSender,
@@ -371,7 +356,7 @@ impl Engine {
     }
 
     /// Waits until a closed producer has its last ack. At the deadline it gives up the batches that are left.
-    async fn retire(&self, id: EndpointId, deadline: Duration) {
+    pub async fn retire(&self, id: EndpointId, deadline: Duration) {
         let shared = match self.endpoints.lock().get(&id) {
             Some(EndpointEntry::Producer(producer)) => Arc::clone(&producer.shared),
             _ => return,

@@ -18,7 +18,7 @@ pub(crate) async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
 ) -> Result<T, Vec<E>> {
     let mut waiting = attempts.into_iter().enumerate();
     let mut running = FuturesUnordered::new();
-    let mut errors = Vec::new();
+    let mut errors: Vec<(usize, E)> = Vec::new();
     loop {
         let next = waiting.next();
         let is_last = next.is_none();
@@ -30,11 +30,12 @@ pub(crate) async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
         };
         match ended {
             Some((_, Ok(success))) => return Ok(success),
-            Some((place, Err(error))) => errors.push((place, error)),
+            Some((place, Err(error))) => {
+                errors.insert(errors.partition_point(|(other, _)| *other < place), (place, error))
+            }
             None if is_last => break,
             None => {}
         }
     }
-    errors.sort_unstable_by_key(|(place, _)| *place);
     Err(errors.into_iter().map(|(_, error)| error).collect())
 }

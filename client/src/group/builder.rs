@@ -10,7 +10,7 @@ use super::consumer::GroupConsumer;
 use crate::consumer::inbox::Commits;
 use crate::consumer::plan::{MemberPlan, OffsetReset};
 use crate::consumer::reader::Reader;
-use crate::driver::command::{Command, CommandSender};
+use crate::driver::command::CommandSender;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::name::check_name;
 use crate::platform::boxed;
@@ -165,7 +165,7 @@ impl GroupBuilder {
         plan.reset = reset.unwrap_or(if is_from_end { OffsetReset::Latest } else { OffsetReset::Earliest });
         let own = commands.clone();
         let (endpoint, joined) =
-            commands.request(|reply| Command::JoinGroup { plan, commands: own, reply }).await?;
+            commands.request(|engine, reply| async move { reply.send(engine.join(plan, own).await) }).await?;
         Ok(GroupConsumer::new(Reader::new(Arc::new(endpoint), None), joined))
     }
 }

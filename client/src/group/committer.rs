@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::membership::{Commit, Membership};
 use crate::consumer::event::TopicPartition;
 use crate::consumer::inbox::Queues;
-use crate::driver::command::{Command, CommandSender, ReplyTo};
+use crate::driver::command::CommandSender;
 use crate::driver::commits;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::limits::COORDINATOR_WITHIN;
@@ -100,13 +100,11 @@ impl Committer {
             return Ok(true);
         }
         let member = Arc::clone(&self.member);
-        let command = |reply: ReplyTo<bool, AdminError>| {
-            Command::request(|pool| async move {
-                let answer =
-                    commits::commit(&pool, &member, commit, COORDINATOR_WITHIN, || !reply.is_closed()).await;
-                reply.send(answer);
-            })
-        };
-        self.commands.request(command).await
+        let committing = self.commands.request(|engine, reply| async move {
+            let is_wanted = || !reply.is_closed();
+            let answer = commits::commit(&engine.pool, &member, commit, COORDINATOR_WITHIN, &is_wanted).await;
+            reply.send(answer);
+        });
+        committing.await
     }
 }

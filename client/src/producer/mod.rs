@@ -27,9 +27,9 @@ use ringlog_protocol::batch::{Compression, HEADER_BYTES};
 use ringlog_protocol::partitioner::partition_for_key;
 
 use crate::block_on::Polled;
-use crate::driver::command::{Command, CommandSender, Endpoint};
+use crate::driver::command::{CommandSender, Endpoint};
 use crate::driver::named;
-use crate::error::{AdminError, CloseError, FlushError, OpenError, SendError, TrySendError};
+use crate::error::{AdminError, CloseError, ConnectError, FlushError, OpenError, SendError, TrySendError};
 use crate::limits;
 use crate::platform::boxed;
 use crate::record::{ConsumedRecord, Record};
@@ -194,9 +194,10 @@ impl ProducerBuilder {
     async fn open(self) -> Result<Producer, OpenError> {
         let Self { commands, topic, settings, name, .. } = self;
         let own = commands.clone();
-        let open = |reply| Command::OpenProducer { topic, settings, name, commands: own, reply };
-        let endpoint = commands.request(open).await?;
-        Ok(Producer { endpoint: Arc::new(endpoint) })
+        let opening = commands.request(|engine, reply| async move {
+            reply.send(engine.open_producer(topic, settings, name, own).await);
+        });
+        Ok(Producer { endpoint: Arc::new(opening.await?) })
     }
 
     fn check(&self) -> Result<(), OpenError> {
@@ -405,9 +406,14 @@ impl Producer {
     /// Closes the producer, and waits until all its records have a result.
     #[boxed(Send + Sync)]
     pub(crate) async fn retire(&self, deadline: Duration) {
-        let Endpoint { id, commands, shared } = &*self.endpoint;
+        let Endpoint { id, ref commands, ref shared } = *self.endpoint;
         let _ = self.endpoint.ring_if(shared.close());
-        let _ = commands.ask(|reply| Command::CloseProducer { id: *id, deadline, reply }).await;
+        let retiring = commands.request(move |engine, reply| async move {
+            engine.retire(id, deadline).await;
+            reply.send(Ok(()));
+        });
+        // A driver that has ended has given each record its result.
+        let _: Result<(), ConnectError> = retiring.await;
     }
 }
 

@@ -40,11 +40,15 @@ impl Drop for Task {
 impl Tasks {
     /// Starts a task. It runs until it ends or `end` is called.
     pub fn spawn(&self, future: impl Future<Output = ()> + Send + 'static) {
+        self.add(Box::pin(future));
+    }
+
+    fn add(&self, task: Boxed) {
         let mut inlet = self.inlet.lock();
         if inlet.ended {
             return;
         }
-        inlet.added.push(Box::pin(future));
+        inlet.added.push(task);
         let waker = inlet.waker.take();
         drop(inlet);
         waker.into_iter().for_each(Waker::wake);
