@@ -17,14 +17,14 @@ use crate::driver::connection::{Connection, unexpected_reply};
 use crate::driver::control::{self, too_old};
 use crate::driver::pool::Pool;
 use crate::error::AdminError;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::session::Reply;
 
 /// So many of the longest changes fit into one request.
 const CHANGES_TOGETHER: usize = 200;
 
 impl Admin {
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn access(&self, request: AccessRequest) -> Result<AccessReply, AdminError> {
         let work = |pool: Arc<Pool>| async move {
             let send = |connection: &Connection| {
@@ -41,14 +41,14 @@ impl Admin {
         self.commands.call(work).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn list_access(&self, ask: AccessRequest) -> Result<Access, AdminError> {
         let entries = self.access(ask).await?.entries;
         Access::read(entries.iter().map(|(key, value)| (key, value)))
             .map_err(|why| AdminError::BadAnswer { reason: why.into() })
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn change_access(&self, changes: Vec<Change>, old_valid: Duration) -> Result<(), AdminError> {
         let old_valid_ms = u64::try_from(old_valid.as_millis()).unwrap_or(u64::MAX);
         for some in changes.chunks(CHANGES_TOGETHER) {
@@ -79,7 +79,7 @@ impl Admin {
         self.store_password(user, password, old_valid).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn store_password(
         &self,
         user: &str,

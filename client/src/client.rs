@@ -16,7 +16,7 @@ use crate::driver::{self, named};
 use crate::error::{AdminError, ConnectError};
 use crate::group::GroupBuilder;
 use crate::limits;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::producer::ticket::{Fate, Source, Ticket};
 use crate::producer::{MultiProducerBuilder, ProducerBuilder};
 use crate::queue::QueueBuilder;
@@ -158,7 +158,7 @@ impl Client {
         self.find_fates(tickets).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn find_fates(&self, tickets: &[Ticket]) -> Result<Vec<Fate>, AdminError> {
         let mut by_source: BTreeMap<&Source, Vec<usize>> = BTreeMap::new();
         tickets.iter().enumerate().for_each(|(place, ticket)| {
@@ -349,7 +349,7 @@ impl ClientBuilder {
         self.start(lists).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn start(self, lists: Vec<String>) -> Result<Client, ConnectError> {
         let is_between = |letter: char| letter.is_whitespace() || [',', ';'].contains(&letter);
         let addresses = lists.iter().flat_map(|list| list.split(is_between)).filter(|one| !one.is_empty());

@@ -12,7 +12,7 @@ use crate::driver::command::CommandSender;
 use crate::error::{AdminError, ErrorCode, Refusal, TransactionError};
 use crate::group::{GroupConsumer, Rewind};
 use crate::name::check_name;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::producer::delivery::Delivery;
 use crate::producer::identity::{Identity, OpenTransaction};
 use crate::producer::{Producer, ProducerBuilder};
@@ -87,7 +87,7 @@ impl TransactionBuilder {
         self.take_over().await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn take_over(self) -> Result<Transaction, AdminError> {
         let Self { commands, id, timeout, batching } = self;
         check_name("a transactional id", &id)?;
@@ -169,7 +169,7 @@ impl Transaction {
         self.add_offsets(consumer).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn add_offsets(&mut self, consumer: &mut GroupConsumer) -> Result<(), TransactionError> {
         self.settle().await?;
         let added = async {
@@ -208,7 +208,7 @@ impl Transaction {
     }
 
     /// Commits, unless another end was begun or records have failed.
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn finish(&mut self) -> Result<(), TransactionError> {
         let mut ending = match self.ending {
             Some(ending) => ending,
@@ -271,7 +271,7 @@ impl Transaction {
         Err(Refusal::by_client(ErrorCode::InvalidTransaction, reason).into())
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn give_up(&mut self) -> Result<(), AdminError> {
         self.ending = Some(Ending::Abort);
         self.producers.values().for_each(|producer| producer.failures().give_up());
@@ -296,7 +296,7 @@ impl Transaction {
         }
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn end(&mut self, is_commit: bool) -> Result<(), AdminError> {
         if !self.is_open {
             return Ok(());

@@ -10,7 +10,7 @@ use crate::driver::connection::{Connection, unexpected_reply};
 use crate::driver::control::{self, too_old};
 use crate::driver::pool::Pool;
 use crate::error::AdminError;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::session::Reply;
 
 /// The health of a cluster, or of a broker that is alone.
@@ -52,7 +52,7 @@ impl Admin {
         self.ask_health().await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn ask_health(&self) -> Result<ClusterHealth, AdminError> {
         let work = |pool: Arc<Pool>| async move {
             let send = |connection: &Connection| {

@@ -10,11 +10,11 @@ use crate::driver::connection::{Connection, unexpected_reply};
 use crate::driver::control::{self, too_old};
 use crate::driver::pool::Pool;
 use crate::error::AdminError;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::session::Reply;
 
 impl Admin {
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn ask_mirror(&self, name: &str, action: MirrorAction) -> Result<MirrorReply, AdminError> {
         let request = MirrorRequest { name: name.to_owned(), action };
         let work = |pool: Arc<Pool>| async move {

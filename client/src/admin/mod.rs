@@ -19,7 +19,7 @@ use ringlog_protocol::messages::{AlterTopic, CreateTopic, GroupAction, GroupOffs
 use crate::driver::command::CommandSender;
 use crate::error::{AdminError, ErrorCode};
 use crate::limits::NEXT_LEADER_WITHIN;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::position::Position;
 use cluster::{ChangeCluster, ClusterInfo, ReplicaState};
 use info::{GroupInfo, OffsetInfo, TopicInfo};
@@ -143,7 +143,7 @@ impl Admin {
     }
 
     /// What needs the nodes `together`. With `None`, what needs each single node.
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn needs(&self, together: Option<&[u32]>) -> Result<Vec<NodeRestart>, AdminError> {
         let topics = self.topics().await?;
         let cluster = self.cluster(None).await?;

@@ -11,7 +11,7 @@ use crate::driver::connection::{Connection, unexpected_reply};
 use crate::driver::control::{self, too_old};
 use crate::driver::pool::Pool;
 use crate::error::AdminError;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::session::Reply;
 
 /// The reply has this among the settings.
@@ -97,7 +97,7 @@ fn operation_of(reply: OperateReply) -> ClusterOperation {
 }
 
 impl Admin {
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn operate(&self, request: Operate) -> Result<OperateReply, AdminError> {
         let work = |pool: Arc<Pool>| async move {
             let send = |connection: &Connection| {

@@ -10,7 +10,7 @@ use crate::driver::connection::{Connection, unexpected_reply};
 use crate::driver::control::{self, too_old};
 use crate::driver::pool::Pool;
 use crate::error::AdminError;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::session::Reply;
 
 impl Admin {
@@ -36,7 +36,7 @@ impl Admin {
         self.ask_remote(request).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn ask_remote(&self, request: RemoteRequest) -> Result<RemoteReply, AdminError> {
         let work = |pool: Arc<Pool>| async move {
             let send = |connection: &Connection| {

@@ -23,11 +23,11 @@ use crate::driver::{control, coordinators};
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::limits::NEXT_LEADER_WITHIN;
 use crate::name::check_name;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::platform::cold::{ColdCollect, ColdSort};
 use crate::session::Reply;
 
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn create_topic(
     commands: &CommandSender,
     create: CreateTopic,
@@ -43,7 +43,7 @@ pub(super) async fn create_topic(
 }
 
 /// Changes settings of a topic, or adds partitions to it.
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn alter_topic(commands: &CommandSender, alter: AlterTopic) -> Result<(), AdminError> {
     let work = |pool: Arc<Pool>| async move {
         let send = |connection: &Connection| connection.send(Kind::AlterTopic, 0, &alter);
@@ -54,7 +54,7 @@ pub(super) async fn alter_topic(commands: &CommandSender, alter: AlterTopic) -> 
     commands.call(work).await
 }
 
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn delete_topic(commands: &CommandSender, name: &str) -> Result<(), AdminError> {
     let delete = DeleteTopic { name: name.to_owned() };
     let work = |pool: Arc<Pool>| async move {
@@ -66,14 +66,14 @@ pub(super) async fn delete_topic(commands: &CommandSender, name: &str) -> Result
 }
 
 /// All topics, sorted by name.
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn topics(commands: &CommandSender) -> Result<Vec<TopicInfo>, AdminError> {
     let mut topics = commands.call(|pool| async move { pool.current_metadata(None).await }).await?;
     topics.sort_cold_by(|a, b| a.name.cmp(&b.name));
     Ok(topics.into_iter().map(TopicInfo::from).collect())
 }
 
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn topic(commands: &CommandSender, name: &str) -> Result<TopicInfo, AdminError> {
     let name = Arc::from(name);
     let topic = commands.call(|pool| async move { pool.current_topic(&name).await }).await?;
@@ -81,7 +81,7 @@ pub(super) async fn topic(commands: &CommandSender, name: &str) -> Result<TopicI
 }
 
 /// The nodes of the cluster, and the replicas of a topic.
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn cluster(
     commands: &CommandSender,
     topic: Option<&str>,
@@ -91,7 +91,7 @@ pub(super) async fn cluster(
 }
 
 /// Changes the cluster. Returns how many partitions still have to move.
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn change_cluster(
     commands: &CommandSender,
     change: ChangeCluster,
@@ -108,7 +108,7 @@ pub(super) async fn change_cluster(
 
 /// Decides about the feature level of the cluster, and describes the releases of its nodes. Only the
 /// leader of the metadata quorum answers, so this waits for an election.
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn upgrade(
     commands: &CommandSender,
     action: UpgradeAction,
@@ -147,13 +147,13 @@ async fn upgrade_now(pool: &Arc<Pool>, action: UpgradeAction) -> Result<UpgradeI
 }
 
 /// The version of the broker that answers requests about the cluster.
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn broker_version(commands: &CommandSender) -> Result<String, AdminError> {
     commands.call(|pool| async move { Ok(pool.current().await?.welcome().broker.clone()) }).await
 }
 
 /// The replicas of a topic on one node.
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn replicas(
     commands: &CommandSender,
     node: u32,
@@ -170,7 +170,7 @@ pub(super) async fn replicas(
 }
 
 /// The names and the states of all groups. If a node has failed, this waits until others have its groups.
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn groups(commands: &CommandSender) -> Result<Vec<(String, String)>, AdminError> {
     let work = |pool: Arc<Pool>| async move {
         let mut next_leader = NextLeader::within(NEXT_LEADER_WITHIN);
@@ -201,7 +201,7 @@ async fn groups_now(pool: &Arc<Pool>) -> Result<Vec<(String, String)>, AdminErro
     Ok(groups)
 }
 
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn group(commands: &CommandSender, name: &str) -> Result<GroupInfo, AdminError> {
     let GroupReply::Described { state, assignor, members, offsets } =
         ask_group(commands, name, GroupAction::Describe).await?
@@ -214,7 +214,7 @@ pub(super) async fn group(commands: &CommandSender, name: &str) -> Result<GroupI
 }
 
 /// Asks the broker that has a group.
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn ask_group(
     commands: &CommandSender,
     name: &str,
@@ -231,7 +231,7 @@ pub(super) async fn ask_group(
 }
 
 /// Looks up the offset that a position means now. Waits at most `patience` for the partition's leader.
-#[boxed(Send + Sync)]
+#[boxed_lazily(Send + Sync)]
 pub(super) async fn offsets(
     commands: &CommandSender,
     topic: &str,

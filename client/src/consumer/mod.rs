@@ -22,7 +22,7 @@ use futures_core::Stream;
 
 use crate::driver::command::CommandSender;
 use crate::error::{AdminError, ConsumeError, OpenError, PartitionError};
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::platform::cold::ColdCollect;
 use crate::position::Position;
 use crate::record::{ConsumedBatch, ConsumedRecord};
@@ -136,7 +136,7 @@ impl ConsumerBuilder {
         self.open().await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn open(self) -> Result<Consumer, OpenError> {
         let Self { commands, topic, mut plan } = self;
         if let Some(partitions) = &mut plan.partitions {

@@ -20,7 +20,7 @@ use crate::driver::command::Endpoint;
 use crate::driver::offsets::{self, Sought};
 use crate::error::{AdminError, ConsumeError, PartitionError};
 use crate::limits::{NEXT_LEADER_WITHIN, OFFSETS_ASKED_AT_ONCE};
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::position::Position;
 use crate::record::{ConsumedBatch, ConsumedRecord};
 
@@ -188,7 +188,7 @@ impl Reader {
     }
 
     /// Goes on at another position. The end of the partition is looked up first, so that it is fixed.
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     pub async fn seek(&mut self, topic: &str, partition: u32, to: Position) -> Result<(), PartitionError> {
         self.with(|queues| queues.find(topic, partition))?;
         let to = match to.into() {
@@ -211,7 +211,7 @@ impl Reader {
     }
 
     /// Asks the brokers how many offsets each partition has after its position.
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     pub async fn lag(&self) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
         let lag_of = |(name, position): (TopicPartition, messages::Position)| async move {
             let at = self.position(&name.topic, name.partition).map_or(position, messages::Position::Offset);

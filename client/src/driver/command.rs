@@ -9,7 +9,7 @@
 //! rings the doorbell.
 //!
 //! The crate that awaits a future compiles it. So each public function that sends a command awaits a private
-//! one with `#[boxed(Send + Sync)]`, and a release compiles the command and its work once.
+//! one with `#[boxed_lazily(Send + Sync)]`, and a release compiles the command and its work once.
 //!
 //! After fork(2), the child has no driver. So it does not wait for replies, and all its endpoints are closed.
 

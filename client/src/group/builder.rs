@@ -13,7 +13,7 @@ use crate::consumer::reader::Reader;
 use crate::driver::command::CommandSender;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::name::check_name;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::position::Position;
 
 /// Settings for a new member; from [`Client::consumer_group`](crate::Client::consumer_group).
@@ -154,7 +154,7 @@ impl GroupBuilder {
         self.join().await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn join(self) -> Result<GroupConsumer, AdminError> {
         let Self { commands, mut plan, pattern, reset } = self;
         plan.pattern = check_topics(&plan.topics, pattern)

@@ -9,7 +9,7 @@ use crate::driver::command::CommandSender;
 use crate::driver::commits;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::limits::COORDINATOR_WITHIN;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::record::ConsumedRecord;
 
 /// Says what the application has processed; from
@@ -72,7 +72,7 @@ impl Committer {
         self.store_given(given).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn store_given(&self, given: Vec<(TopicPartition, i64)>) -> Result<bool, AdminError> {
         if let Some((TopicPartition { topic, partition }, offset)) =
             given.iter().find(|(_, offset)| *offset < 0)
@@ -84,7 +84,7 @@ impl Committer {
         Ok(self.send(Commit { snapshot, transaction: None }).await? && has_all)
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn store_processed(&self) -> Result<bool, AdminError> {
         let snapshot = self.member.inbox.with(|queues| queues.snapshot(|_| true));
         let is_whole = self.send(Commit { snapshot, transaction: None }).await?;

@@ -18,7 +18,7 @@ use crate::consumer::reader::Reader;
 use crate::driver::members;
 use crate::error::{AdminError, ConsumeError, GroupError, PartitionError, Refusal};
 use crate::limits::MEMBER_CLOSED_WITHIN;
-use crate::platform::{boxed, now};
+use crate::platform::{boxed_lazily, now};
 use crate::position::Position;
 use crate::record::{ConsumedBatch, ConsumedRecord};
 
@@ -231,7 +231,7 @@ impl GroupConsumer {
         self.leave(deadline.min(Duration::from_secs(u32::MAX.into())), true).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn leave(self, deadline: Duration, awaits_marks: bool) -> Result<(), AdminError> {
         self.reader.with(|queues| queues.stop_all(now()));
         let Committer { commands, member } = self.committer();

@@ -31,7 +31,7 @@ use crate::driver::command::{CommandSender, Endpoint};
 use crate::driver::named;
 use crate::error::{AdminError, CloseError, ConnectError, FlushError, OpenError, SendError, TrySendError};
 use crate::limits;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::record::{ConsumedRecord, Record};
 use accumulator::{Accumulator, ProducerSettings};
 use budget::{Admission, Admitted};
@@ -190,7 +190,7 @@ impl ProducerBuilder {
         Ok(self)
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn open(self) -> Result<Producer, OpenError> {
         let Self { commands, topic, settings, name, .. } = self;
         let own = commands.clone();
@@ -317,7 +317,7 @@ impl Producer {
         self.find_last_batch(partition).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn find_last_batch(&self, partition: u32) -> Result<Vec<ConsumedRecord>, AdminError> {
         let shared = &self.endpoint.shared;
         let Identity::Named(_, starts) = &shared.settings.identity else { return Ok(Vec::new()) };
@@ -404,7 +404,7 @@ impl Producer {
     }
 
     /// Closes the producer, and waits until all its records have a result.
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     pub(crate) async fn retire(&self, deadline: Duration) {
         let Endpoint { id, ref commands, ref shared } = *self.endpoint;
         let _ = self.endpoint.ring_if(shared.close());

@@ -16,7 +16,7 @@ use super::kept::{Failed, KeptDelivery};
 use super::{Producer, ProducerBuilder};
 use crate::driver::command::CommandSender;
 use crate::error::{CloseError, FlushError, MultiSendError, OpenError, SendError};
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::record::Record;
 
 /// Settings for a producer for many topics; from [`Client::multi_producer`](crate::Client::multi_producer).
@@ -134,7 +134,7 @@ impl MultiProducer {
         self.flush_all().await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn flush_all(&self) -> Result<(), FlushError> {
         let producers = self.all();
         for flushed in producers.iter().map(Producer::begin_flush).collect::<Vec<_>>() {
@@ -152,7 +152,7 @@ impl MultiProducer {
         self.close_all(deadline).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn close_all(self, deadline: Duration) -> Result<(), CloseError> {
         self.0.budget.close();
         let producers = self.all();
@@ -164,7 +164,7 @@ impl MultiProducer {
         self.lock().get(topic).filter(|producer| !producer.endpoint.shared.is_outdated()).cloned()
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn open(&self, topic: &str) -> Result<Producer, MultiSendError> {
         if self.0.budget.is_closed() {
             return Err(SendError::Closed.into());

@@ -6,7 +6,7 @@ use crate::admin::Admin;
 use crate::driver::queues;
 use crate::error::AdminError;
 use crate::name::check_name;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::position::Position;
 
 /// The most partitions or records that one request names.
@@ -135,7 +135,7 @@ impl Admin {
         self.decide(group, topic, records, |topic, records| QueueAction::Discard { topic, records }).await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn decide(
         &self,
         group: &str,
@@ -162,7 +162,7 @@ impl Admin {
         self.ask_queue(checked(group)?, QueueAction::Delete).await.map(drop)
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn ask_queue(&self, group: String, action: QueueAction) -> Result<QueueReply, AdminError> {
         let request = QueueRequest { group, action };
         self.commands.call(|pool| async move { queues::ask(&pool, &request).await }).await

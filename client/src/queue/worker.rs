@@ -15,7 +15,7 @@ use crate::driver::queues;
 use crate::driver::worker::WorkerEnd;
 use crate::error::{AdminError, ErrorCode, Refusal};
 use crate::name::check_name;
-use crate::platform::boxed;
+use crate::platform::boxed_lazily;
 use crate::position::Position;
 
 /// Settings for a worker of a queue; from [`Client::queue`](crate::Client::queue).
@@ -103,7 +103,7 @@ pub struct Queue {
 }
 
 impl Queue {
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     pub(super) async fn open(commands: CommandSender, plan: WorkerPlan) -> Result<Queue, AdminError> {
         let own = commands.clone();
         let end = commands.call(|pool| async move { queues::open(&pool, plan, own).await }).await?;
@@ -153,7 +153,7 @@ impl Queue {
         self.leave().await
     }
 
-    #[boxed(Send + Sync)]
+    #[boxed_lazily(Send + Sync)]
     async fn leave(self) -> Result<(), SettleError> {
         self.stop();
         let later = std::mem::take(&mut *self.shared.later.lock());

@@ -5,7 +5,9 @@ use proc_macro::TokenStream;
 use quote::{ToTokens, format_ident, quote};
 use syn::punctuated::Punctuated;
 use syn::visit_mut::{self, VisitMut};
-use syn::{FnArg, ItemFn, Lifetime, ReturnType, Type, TypeParamBound, parse_macro_input, parse_quote};
+use syn::{
+    Attribute, FnArg, ItemFn, Lifetime, ReturnType, Type, TypeParamBound, parse_macro_input, parse_quote,
+};
 
 /// Compiles the future of an `async fn` once, in its own crate, and returns it in a box.
 ///
@@ -17,8 +19,24 @@ use syn::{FnArg, ItemFn, Lifetime, ReturnType, Type, TypeParamBound, parse_macro
 /// poll, and the arguments are dropped at its end.
 #[proc_macro_attribute]
 pub fn boxed(bounds: TokenStream, function: TokenStream) -> TokenStream {
+    boxed_with(parse_quote!(#[inline(never)]), bounds, function)
+}
+
+/// As [`macro@boxed`] in a release. In a debug build, the crates that call the function compile it.
+///
+/// This is for the cold code of crates that the quick build optimizes. Their callers are not optimized, and
+/// compile it in a tenth of the time. An application compiles only those of the functions that it uses.
+#[proc_macro_attribute]
+pub fn boxed_lazily(bounds: TokenStream, function: TokenStream) -> TokenStream {
+    let inline =
+        if cfg!(debug_assertions) { parse_quote!(#[inline]) } else { parse_quote!(#[inline(never)]) };
+    boxed_with(inline, bounds, function)
+}
+
+fn boxed_with(inline: Attribute, bounds: TokenStream, function: TokenStream) -> TokenStream {
     let bounds = parse_macro_input!(bounds with Bounds::parse_terminated);
-    let function = parse_macro_input!(function as ItemFn);
+    let mut function = parse_macro_input!(function as ItemFn);
+    function.attrs.push(inline);
     match expand(function, &bounds) {
         Ok(function) => function.into_token_stream().into(),
         Err(error) => error.into_compile_error().into(),
@@ -81,7 +99,6 @@ fn expand(mut function: ItemFn, bounds: &Bounds) -> syn::Result<ItemFn> {
             #(#body)*
         })
     });
-    function.attrs.push(parse_quote!(#[inline(never)]));
     function.attrs.push(parse_quote!(#[must_use = "a future does nothing until it is awaited"]));
     function.attrs.push(parse_quote!(#[allow(clippy::type_complexity, clippy::redundant_locals)]));
     Ok(function)

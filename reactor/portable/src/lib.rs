@@ -16,4 +16,4 @@ pub mod system;
 pub use instant::{Clock, Instant};
 pub use latencies::Latencies;
 pub use random::Random;
-pub use ringlog_macros::boxed;
+pub use ringlog_macros::{boxed, boxed_lazily};
