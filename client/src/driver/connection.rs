@@ -13,6 +13,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use litemap::LiteMap;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::{Hello, Jobs, Opened, Position, Want, Welcome, Work};
 use ringlog_protocol::{
@@ -112,8 +113,8 @@ pub(crate) struct Connection {
     /// The part of them that the socket is taking now.
     unacked_sending: Lock<Vec<Token>>,
     /// Senders of batches without an ack, by handle. An error does not say which batch it is about.
-    unacked: Lock<BTreeMap<u32, Weak<dyn BatchSender>>>,
-    subscriptions: Lock<BTreeMap<u32, Arc<dyn BatchReceiver>>>,
+    unacked: Lock<LiteMap<u32, Weak<dyn BatchSender>>>,
+    subscriptions: Lock<LiteMap<u32, Arc<dyn BatchReceiver>>>,
     /// Empty between calls; kept for its memory.
     answered: Lock<Vec<Arc<dyn BatchSender>>>,
     /// How many partitions use this connection.
@@ -567,7 +568,7 @@ impl Connection {
             *self.failure.lock() = Some(end);
         }
         let subscriptions = std::mem::take(&mut *self.subscriptions.lock());
-        subscriptions.into_values().for_each(|subscription| subscription.wake());
+        subscriptions.into_iter().for_each(|(_, subscription)| subscription.wake());
         self.wake_after(|senders| self.give_back(senders));
         self.changed.notify_all();
         self.output.notify_all();

@@ -15,6 +15,7 @@ use std::sync::atomic::AtomicUsize;
 use std::thread;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use ringlog_protocol::messages::{PartitionMetadata, TopicMetadata};
 
 use super::backoff::Backoff;
@@ -34,16 +35,16 @@ use crate::platform::{Instant, now, oneshot};
 pub(crate) struct Pool {
     pub runtime: Arc<Runtime>,
     pub(super) config: DriverConfig,
-    slots: Lock<BTreeMap<SlotKey, Slot>>,
+    slots: Lock<LiteMap<SlotKey, Slot>>,
     /// The address that answered last; it is tried first.
     preferred: Lock<Option<Arc<str>>>,
     /// How often metadata was requested.
     pub(super) asked: AtomicUsize,
-    pub(super) nodes: Lock<BTreeMap<u32, Node>>,
+    pub(super) nodes: Lock<LiteMap<u32, Node>>,
     /// When the client last asked which nodes there are.
     pub(super) nodes_asked_at: Lock<Option<Instant>>,
     pub(super) topics: Lock<BTreeMap<Arc<str>, KnownTopic>>,
-    pub(super) look_ups: Lock<BTreeMap<Arc<str>, Arc<LookUp>>>,
+    pub(super) look_ups: Lock<LiteMap<Arc<str>, Arc<LookUp>>>,
     /// The last node that had the newest state of the cluster, and when.
     pub(super) current: Lock<Option<(Arc<Connection>, Instant)>>,
 }
@@ -153,8 +154,8 @@ impl Pool {
     pub fn close(&self) {
         let slots = std::mem::take(&mut *self.slots.lock());
         slots
-            .into_values()
-            .filter_map(|slot| slot.connection)
+            .into_iter()
+            .filter_map(|(_, slot)| slot.connection)
             .for_each(|connection| connection.end(End::Unwanted));
     }
 

@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use litemap::LiteMap;
 use ringlog_protocol::frame::{AT_BASE_OFFSET, COMMITTED};
 use ringlog_protocol::messages::{
     Credit, Delivery, ErrorReply, Hello, Jobs, Position, Subscribe, Unsubscribe, Want, Welcome, Work,
@@ -38,6 +39,7 @@ pub(crate) use event::{Event, Lost, Reply, SessionError};
 
 use crate::error::Refusal;
 use crate::platform::Instant;
+use crate::platform::cold::ColdSort;
 
 /// While a request waits for a quota, the broker says so at least this often.
 const PAUSE_REPEATED_EVERY: Duration = Duration::from_secs(1);
@@ -58,7 +60,7 @@ pub(crate) struct Session<T> {
     scratch: BytesMut,
     events: VecDeque<Event<T>>,
     pending: BTreeMap<u32, Pending<T>>,
-    subscriptions: BTreeMap<u32, Flow>,
+    subscriptions: LiteMap<u32, Flow>,
     last_request: u32,
     /// The request numbers have begun again, so the next one may be in use.
     has_wrapped: bool,
@@ -104,7 +106,7 @@ impl<T> Session<T> {
             scratch: BytesMut::with_capacity(SCRATCH_BYTES),
             events: VecDeque::new(),
             pending: BTreeMap::new(),
-            subscriptions: BTreeMap::new(),
+            subscriptions: LiteMap::new(),
             last_request: 0,
             has_wrapped: false,
             made: 0,
@@ -308,7 +310,7 @@ impl<T> Session<T> {
     /// The connection has ended: returns the requests without a reply, in the order in which they were made.
     pub fn end(&mut self) -> Vec<Lost<T>> {
         let mut left: Vec<_> = std::mem::take(&mut self.pending).into_values().collect();
-        left.sort_unstable_by_key(|pending| pending.order);
+        left.sort_cold_by_key(|pending| pending.order);
         let handed_out = self.handed_out;
         self.subscriptions.clear();
         self.output.clear();

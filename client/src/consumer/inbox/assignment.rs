@@ -19,6 +19,7 @@ use crate::consumer::event::{ConsumerEvent, TopicPartition};
 use crate::error::AdminError;
 use crate::limits::MARKS_AWAITED_FOR;
 use crate::platform::Instant;
+use crate::platform::cold::ColdSort;
 
 /// An offset to commit.
 #[derive(Clone, Debug)]
@@ -291,7 +292,7 @@ impl Queues {
                 queue.announced = to;
                 names.push(queue.name.clone());
             }
-            names.sort_unstable();
+            names.sort_cold_by(Ord::cmp);
             Some(names).filter(|names| !names.is_empty())
         };
         let revoked = step(true, Announced::Assigned, Announced::Revoked).map(ConsumerEvent::Revoked);

@@ -23,6 +23,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 
+use litemap::LiteMap;
 use ringlog_protocol::messages::Position;
 
 use super::event::TopicPartition;
@@ -130,7 +131,7 @@ struct Assignment {
     /// The member is about to leave, and gives all partitions back at once then.
     is_stopping: bool,
     /// The topic ids of partitions that have gone, by the address of the name that their records have.
-    former: BTreeMap<usize, (Weak<str>, u64)>,
+    former: LiteMap<usize, (Weak<str>, u64)>,
     /// How often all progress was forgotten. Offsets from before that must not be committed.
     resets: u64,
 }

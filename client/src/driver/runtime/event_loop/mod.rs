@@ -19,7 +19,6 @@ mod socket;
 mod threads;
 mod turns;
 
-use std::collections::BTreeMap;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -29,6 +28,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use std::{fmt, io, thread};
 
+use litemap::LiteMap;
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
 };
@@ -53,7 +53,7 @@ pub(crate) struct EventLoop {
     driver: Lock<Polled>,
     timers: Arc<Timers>,
     timer: OwnedFd,
-    sockets: Lock<BTreeMap<RawFd, Watched>>,
+    sockets: Lock<LiteMap<RawFd, Watched>>,
     takes_callers: AtomicBool,
     /// How often the driver was polled, and when `poll_for` last ended without that.
     polls: AtomicU64,

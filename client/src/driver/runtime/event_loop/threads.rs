@@ -4,12 +4,12 @@
 //! threads that there are. A thread inherits the CPUs of its creator, and is shared only by clients from
 //! threads with the same CPUs. It ends with its last client.
 
-use std::collections::BTreeMap;
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{io, mem, process, thread};
 
+use litemap::LiteMap;
 use rustix::thread::{CpuSet, sched_getaffinity};
 
 use super::epoll::{EVENTS_AT_ONCE, Epoll};
@@ -45,7 +45,7 @@ struct Worker {
 
 #[derive(Default)]
 struct State {
-    clients: BTreeMap<u32, Arc<dyn Served>>,
+    clients: LiteMap<u32, Arc<dyn Served>>,
     woken: Vec<u32>,
     is_asleep: bool,
 }
