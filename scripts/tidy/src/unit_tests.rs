@@ -1,5 +1,5 @@
 //! Checks that no unit test is in a package with `test = false`, where `cargo test` would leave it out
-//! without a message.
+//! without a message, unless a package in `testing/` compiles it.
 
 use crate::source::blank_comments_and_strings;
 use crate::tree::Tree;
@@ -13,6 +13,10 @@ pub fn check(tree: &Tree) -> Vec<String> {
     for (manifest, text) in tree.texts("/Cargo.toml") {
         let folder = manifest.trim_end_matches("/Cargo.toml");
         if TOOLS.contains(&folder) || !text.lines().any(|line| line == "test = false") {
+            continue;
+        }
+        let target = format!("path = \"../../{folder}/src/lib.rs\"");
+        if tree.text(&format!("testing/{folder}/Cargo.toml")).is_some_and(|tests| tests.contains(&target)) {
             continue;
         }
         let sources = format!("{folder}/src/");
@@ -38,5 +42,16 @@ mod tests {
         assert_eq!(count("[lib]\ntest = false\n", "a/src/lib.rs", "//! #[test]\n"), 0);
         assert_eq!(count("[lib]\ntest = false\n", "a/tests/a.rs", "#[test]\nfn f() {}"), 0);
         assert_eq!(count("[lib]\ndoctest = false\n", "a/src/lib.rs", "#[test]\nfn f() {}"), 0);
+    }
+
+    #[test]
+    fn another_package_may_compile_the_tests() {
+        let count = |tests| {
+            let manifest = ("a/Cargo.toml", "[lib]\ntest = false\n");
+            let source = ("a/src/lib.rs", "#[test]\nfn f() {}");
+            check(&Tree::of(&[manifest, source, ("testing/a/Cargo.toml", tests)])).len()
+        };
+        assert_eq!(count("[[test]]\npath = \"../../a/src/lib.rs\"\n"), 0);
+        assert_eq!(count("[[test]]\nname = \"a\"\n"), 1);
     }
 }

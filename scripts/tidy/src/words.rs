@@ -33,7 +33,7 @@ const PHRASES: &[(&str, &str)] = &[
 ];
 /// Functions that may be longer. Rows may leave this list, but no new ones may come.
 const LONG_FUNCTIONS: &[(&str, &str)] = &[
-    ("client/tests/client/support.rs", "serve"),
+    ("testing/client/tests/client/support.rs", "serve"),
     ("testing/storage/tests/storage/common/random_damage.rs", "damage"),
 ];
 

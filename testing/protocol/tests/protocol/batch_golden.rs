@@ -133,7 +133,7 @@ fn the_header_fields_stand_where_the_page_says() {
 
 #[test]
 fn a_page_table_row_names_every_header_field() {
-    let page = include_str!("../../../docs/wire.md");
+    let page = include_str!("../../../../docs/wire.md");
     for field in [
         " 0 base offset ",
         " 8 batch length ",

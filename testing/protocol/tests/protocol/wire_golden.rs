@@ -8,7 +8,7 @@ use ringlog_protocol::{
     split_frame, try_encode,
 };
 
-const PAGE: &str = include_str!("../../../docs/wire.md");
+const PAGE: &str = include_str!("../../../../docs/wire.md");
 
 /// Decodes the body of a frame as an implementation in another language would.
 struct Reader {
