@@ -13,7 +13,7 @@ use ringlog_client::{Client, GroupConsumer, Record};
 use ringlog_reactor::{CoreConfig, random_u64, timeout};
 
 use super::cluster::Cluster;
-use super::helpers::{Running, patiently, run, run_with_input};
+use super::helpers::{Running, folder_on_disk, patiently, run, run_with_input};
 
 /// A teller takes so many orders into one transaction at most.
 const AT_ONCE: u64 = 20;
@@ -72,7 +72,7 @@ async fn make_transfers(
 fn a_transfer_is_made_once_whatever_is_killed() {
     let kills = std::env::var("RINGLOG_BANK_KILLS")
         .map_or(ringlog_depth::pick(1, 3), |kills| kills.parse().expect("a number"));
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_in(folder_on_disk(), None, &[]);
     for topic in ["orders", "accounts"] {
         cluster.run(&["topic", "create", topic, "--partitions", "4", "--replicas", "3"]);
     }

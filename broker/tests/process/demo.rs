@@ -7,7 +7,9 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::helpers::{PATIENCE, Running, folder, next_of, patiently, ringlog, run, run_with_input};
+use super::helpers::{
+    PATIENCE, Running, folder, folder_on_disk, next_of, patiently, ringlog, run, run_with_input,
+};
 use super::web::Web;
 
 fn demo(dir: &Path, records: &str) -> Command {
@@ -22,7 +24,7 @@ fn is_empty(dir: &Path) -> bool {
 
 #[test]
 fn it_publishes_text_of_the_repository_and_checks_it() {
-    let dir = folder();
+    let dir = folder_on_disk();
     let ran = run(&mut demo(dir.path(), "5000")).ok();
     for part in [
         "5,000 records: Ringlog's own text",

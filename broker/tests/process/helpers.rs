@@ -7,8 +7,9 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use ringlog_processes::{BrokerProcess, take_signals};
-pub use ringlog_processes::{PATIENCE, Ran, Running, next_of, patiently, run, run_with_input};
-use tempfile::TempDir;
+pub use ringlog_processes::{
+    PATIENCE, Ran, Running, folder, folder_on_disk, next_of, patiently, run, run_with_input,
+};
 
 /// A free port that no other test gets. The kernel gives ports from 32,768 on to any socket, also directly
 /// after they were free, so these are lower. Two runs of the tests at a time begin at different ones.
@@ -38,11 +39,6 @@ pub fn ringlog() -> Command {
         .env("RINGLOG_ADMIN_LISTEN", "127.0.0.1:0")
         .env_remove("RINGLOG_ADMIN");
     command
-}
-
-/// A folder that is removed after the test.
-pub fn folder() -> TempDir {
-    tempfile::tempdir().expect("a temporary folder can be made")
 }
 
 /// A running broker, and the commands that use it. The broker is killed when this is dropped.

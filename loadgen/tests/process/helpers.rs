@@ -25,7 +25,7 @@ impl Broker {
     }
 
     pub fn start_with(flags: &[&str]) -> Broker {
-        let data = tempfile::tempdir().expect("a folder");
+        let data = ringlog_processes::folder();
         let process = serve(data.path(), flags);
         Broker { address: process.address.to_string(), process, data }
     }

@@ -2,9 +2,20 @@
 
 use std::process::Command;
 
+use ringlog_processes::{folder, folder_on_disk};
+use ringlog_reactor::probe;
+use tempfile::TempDir;
+
+/// The run starts dozens of brokers, so its folder is in memory if possible. fio needs O_DIRECT, which tmpfs
+/// has since Linux 6.6.
+fn folder_with_direct_io() -> TempDir {
+    let folder = folder();
+    if probe::direct_io(folder.path()).is_ok_and(|direct| direct.works) { folder } else { folder_on_disk() }
+}
+
 #[test]
 fn a_tiny_run_prints_every_goal() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = folder_with_direct_io();
     let results = folder.path().join("results.jsonl");
     let output = Command::new(env!("CARGO_BIN_EXE_ringlog-perf"))
         .args(["goals", "--tiny"])
@@ -16,7 +27,7 @@ fn a_tiny_run_prints_every_goal() {
         .unwrap();
     let printed = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{printed}{}", String::from_utf8_lossy(&output.stderr));
-    let has_ring = ringlog_reactor::probe::ring().is_good();
+    let has_ring = probe::ring().is_good();
     for goal in (1..=12).chain(16..=22).chain(has_ring.then_some(23)).chain(24..=29) {
         let row = format!("\n{goal:>4}  ");
         assert!(printed.contains(&row), "no goal {goal} in\n{printed}");

@@ -29,7 +29,7 @@ fn error(folder: &Path, arguments: &str) -> String {
 
 #[test]
 fn ringlog_alone_is_measured() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = ringlog_processes::folder();
     let said = printed(folder.path(), &format!("{SHORT} --case one"));
     assert!(said.contains("1 producer, one at a time") && said.contains("not measured: no Aeron"), "{said}");
     let lines = read_to_string(folder.path().join("results.jsonl")).expect("a results file");
@@ -43,14 +43,14 @@ fn ringlog_alone_is_measured() {
 
 #[test]
 fn a_subscriber_is_measured() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = ringlog_processes::folder();
     let said = printed(folder.path(), &format!("{SHORT} --case subscriber --rate 100"));
     assert!(said.contains("publish to subscriber, 100/s"), "{said}");
 }
 
 #[test]
 fn the_open_loops_are_drawn() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = ringlog_processes::folder();
     printed(folder.path(), &format!("{SHORT} --case rate,loads --rate 100 --loads 200"));
     printed(folder.path(), CHARTS);
     for (chart, label) in [("latency-by-percentile.svg", ">99.9 %<"), ("latency-by-load.svg", ">200<")] {
@@ -61,6 +61,6 @@ fn the_open_loops_are_drawn() {
 
 #[test]
 fn an_open_loop_without_a_rate_says_what_to_do() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = ringlog_processes::folder();
     assert!(error(folder.path(), &format!("{SHORT} --case rate")).contains("--rate"));
 }

@@ -6,10 +6,12 @@
 
 mod binary;
 mod broker;
+mod folder;
 mod running;
 mod waiting;
 
 pub use binary::broker_binary;
 pub use broker::{BrokerProcess, serve};
+pub use folder::{folder, folder_on_disk};
 pub use running::{Ran, Running, run, run_with_input, take_signals};
 pub use waiting::{PATIENCE, next_of, patiently};

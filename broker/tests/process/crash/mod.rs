@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use ringlog_client::{Client, block_on};
 
-use super::helpers::{Broker, Running, folder, ringlog};
+use super::helpers::{Broker, Running, folder_on_disk, ringlog};
 use follower::Follower;
 use ledger::{Fault, Ledger};
 use load::Load;
@@ -39,7 +39,8 @@ const PORTS: std::ops::Range<u64> = 12_000..20_000;
 fn what_was_acknowledged_outlives_every_kill() {
     let cycles = variable("RINGLOG_CRASH_CYCLES").unwrap_or(ringlog_depth::pick(3, 10));
     let seed = variable("RINGLOG_CRASH_SEED").unwrap_or_else(random::fresh_seed);
-    let temporary = folder();
+    // In memory, a kill would hardly ever meet a write that is under way.
+    let temporary = folder_on_disk();
     let data = std::env::var_os("RINGLOG_CRASH_DATA")
         .map_or_else(|| temporary.path().to_owned(), |folder| PathBuf::from(folder).join("data"));
     println!("crash loop: {cycles} cycles, seed {seed}, in {}", data.display());
