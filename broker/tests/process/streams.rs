@@ -88,9 +88,10 @@ fn a_log_that_is_full_or_closed_does_not_concern_a_broker() {
     serves(port);
     stops_in_order(running);
 
+    let data = folder();
     let port = free_port();
     let mut command = ringlog();
-    command.args(["serve", "--listen", &format!("127.0.0.1:{port}"), "--data"]).arg(folder().path());
+    command.args(["serve", "--listen", &format!("127.0.0.1:{port}"), "--data"]).arg(data.path());
     let closed = Running::spawn(&mut redirected(&command, "<&- >&- 2>&-"));
     accepts(port).expect("it serves");
     serves(port);
