@@ -1,11 +1,11 @@
 //! What a broker reads in certificates.
 
-use std::ops::RangeInclusive;
-
 use ring::digest::{SHA256, digest};
-use x509_parser::asn1_rs::{Tag, ToDer};
-use x509_parser::parse_x509_certificate;
-use x509_parser::x509::AttributeTypeAndValue;
+
+use super::der::{
+    BMP_STRING, Element, IA5_STRING, NUMERIC_STRING, PRINTABLE_STRING, T61_STRING, UTF8_STRING, oid_text,
+};
+use super::x509::{Attribute, Certificate, Name};
 
 /// The attributes that have a name in RFC 2253.
 const ATTRIBUTES: [(&str, &str); 9] = [
@@ -23,12 +23,6 @@ const ATTRIBUTES: [(&str, &str); 9] = [
 /// The SHA-256 of a certificate.
 pub type Thumbprint = [u8; 32];
 
-/// When a certificate is valid, in Unix milliseconds.
-pub fn validity_ms(der: &[u8]) -> Option<RangeInclusive<i64>> {
-    let validity = parse_x509_certificate(der).ok()?.1.validity().clone();
-    Some(validity.not_before.timestamp() * 1000..=validity.not_after.timestamp() * 1000)
-}
-
 /// The hash by which a token names the certificate that it is bound to (RFC 8705).
 pub fn thumbprint(der: &[u8]) -> Thumbprint {
     digest(&SHA256, der).as_ref().try_into().expect("SHA-256 has 32 bytes")
@@ -37,41 +31,42 @@ pub fn thumbprint(der: &[u8]) -> Thumbprint {
 /// The subject as Java prints it (RFC 2253, the last part first), so that Kafka's ACLs and mapping rules
 /// match.
 pub fn subject(der: &[u8]) -> Option<String> {
-    let (_, certificate) = parse_x509_certificate(der).ok()?;
-    let parts = certificate
-        .subject()
-        .iter()
-        .map(|part| Some(part.iter().map(attribute).collect::<Option<Vec<_>>>()?.join("+")));
-    let mut parts = parts.collect::<Option<Vec<_>>>()?;
-    parts.reverse();
-    Some(parts.join(","))
+    Certificate::read(der).map(|certificate| printed(&certificate.subject))
 }
 
-fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
-    let id = attribute.attr_type().to_id_string();
+pub(super) fn printed(name: &Name<'_>) -> String {
+    let parts = name.parts.iter().rev().map(|part| Vec::from_iter(part.iter().map(attribute)).join("+"));
+    Vec::from_iter(parts).join(",")
+}
+
+fn attribute(Attribute { oid, value }: &Attribute<'_>) -> String {
+    let id = oid_text(oid);
     let name = ATTRIBUTES.iter().find(|(known, _)| *known == id).map(|(_, name)| *name);
-    if let (Some(name), Some(text)) = (name, text_of(attribute)) {
-        return Some(format!("{name}={}", escaped(&text)));
+    if let (Some(name), Some(text)) = (name, text_of(value)) {
+        return format!("{name}={}", escaped(&text));
     }
-    let hex: String =
-        attribute.attr_value().to_der_vec().ok()?.iter().map(|byte| format!("{byte:02x}")).collect();
-    Some(format!("{}=#{hex}", name.unwrap_or(&id)))
+    let header = value.header.to_der();
+    let hex: String = header.iter().chain(value.contents).map(|byte| format!("{byte:02x}")).collect();
+    format!("{}=#{hex}", name.unwrap_or(&id))
 }
 
 /// Older CAs write a name with `_` as T61String, and one with other letters as that or as BMPString.
-fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
-    let value = attribute.attr_value();
-    match value.tag() {
+fn text_of(value: &Element<'_>) -> Option<String> {
+    let bytes = value.contents;
+    match value.header.tag {
         // Tools put UTF-8 or Latin-1 there, whatever the standard says.
-        Tag::T61String => Some(
-            str::from_utf8(value.data)
-                .map_or_else(|_| value.data.iter().copied().map(char::from).collect(), str::to_owned),
+        T61_STRING => Some(
+            str::from_utf8(bytes)
+                .map_or_else(|_| bytes.iter().copied().map(char::from).collect(), str::to_owned),
         ),
-        Tag::BmpString => {
-            let (pairs, []) = value.data.as_chunks() else { return None };
+        BMP_STRING => {
+            let (pairs, []) = bytes.as_chunks() else { return None };
             char::decode_utf16(pairs.iter().copied().map(u16::from_be_bytes)).map(Result::ok).collect()
         }
-        _ => attribute.as_str().ok().map(str::to_owned),
+        UTF8_STRING | PRINTABLE_STRING | IA5_STRING | NUMERIC_STRING => {
+            str::from_utf8(bytes).ok().map(str::to_owned)
+        }
+        _ => None,
     }
 }
 

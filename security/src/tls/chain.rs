@@ -4,18 +4,15 @@
 
 use std::ops::RangeInclusive;
 
-use x509_parser::asn1_rs::{Any, FromDer};
-use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::ParsedExtension;
-use x509_parser::parse_x509_certificate;
-
-use super::certificate::{subject, validity_ms};
+use super::certificate::printed;
+use super::der::Reader;
+use super::x509::Certificate;
 
 /// One certificate of a chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Link {
-    /// As [`subject`] prints it.
+    /// As [`subject`](super::certificate::subject) prints it.
     pub subject: String,
     /// When it is valid, in Unix milliseconds.
     pub validity_ms: RangeInclusive<i64>,
@@ -40,14 +37,14 @@ impl Name {
 impl Link {
     /// `None` if the bytes are no certificate.
     pub fn read(der: &[u8]) -> Option<Link> {
-        let (_, certificate) = parse_x509_certificate(der).ok()?;
-        let (name, issuer) = names(&certificate);
-        let usage = certificate.extended_key_usage().ok().flatten();
+        let certificate = Certificate::read(der)?;
+        let name = Name(certificate.subject.raw.to_vec(), certificate.subject_key_id().map(Vec::from));
+        let issuer = Name(certificate.issuer.raw.to_vec(), certificate.issuer_key_id().map(Vec::from));
         Some(Link {
-            subject: subject(der).unwrap_or_default(),
-            validity_ms: validity_ms(der)?,
+            subject: printed(&certificate.subject),
             is_root: name.fits(&issuer),
-            is_for_servers: usage.is_none_or(|usage| usage.value.server_auth || usage.value.any),
+            is_for_servers: certificate.allows_servers().unwrap_or(true),
+            validity_ms: certificate.validity_ms,
             name,
             issuer,
         })
@@ -65,23 +62,8 @@ impl Link {
 
     /// The name of the issuer in DER, without its tag and its length.
     pub(super) fn issuer_contents(&self) -> &[u8] {
-        Any::from_der(&self.issuer.0).map_or(&[], |(_, name)| name.data)
+        Reader(&self.issuer.0).element().map_or(&[], |name| name.contents)
     }
-}
-
-fn names(certificate: &X509Certificate<'_>) -> (Name, Name) {
-    let mut name = Name(certificate.subject().as_raw().to_vec(), None);
-    let mut issuer = Name(certificate.issuer().as_raw().to_vec(), None);
-    for extension in certificate.extensions() {
-        match extension.parsed_extension() {
-            ParsedExtension::SubjectKeyIdentifier(id) => name.1 = Some(id.0.to_vec()),
-            ParsedExtension::AuthorityKeyIdentifier(ca) => {
-                issuer.1 = ca.key_identifier.as_ref().map(|id| id.0.to_vec());
-            }
-            _ => {}
-        }
-    }
-    (name, issuer)
 }
 
 /// The first certificate, its issuer, and so on. Among several issuers, it prefers one that is valid at

@@ -11,6 +11,8 @@ mod clients;
 mod config;
 #[cfg(feature = "more-curves")]
 pub(crate) mod curves;
+#[cfg(feature = "server")]
+mod der;
 mod files;
 mod key;
 #[cfg(feature = "server")]
@@ -18,6 +20,8 @@ pub mod names;
 mod nodes;
 mod provider;
 mod session;
+#[cfg(feature = "server")]
+mod x509;
 
 pub use config::{Acceptor, Authorities, Connector, Identity};
 pub use provider::provider;

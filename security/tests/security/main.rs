@@ -1,8 +1,11 @@
 //! TLS, the mechanisms and the rules, without a broker.
 
+mod certificates;
 mod chains;
 mod files;
 mod other_tools;
+#[cfg(feature = "compare-x509-parser")]
+mod random_certificates;
 mod rules;
 mod sasl;
 mod tls;
