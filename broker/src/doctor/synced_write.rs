@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hdrhistogram::Histogram;
 use ringlog_reactor::fs::{File, OpenOptions, Sync};
 use ringlog_reactor::{Backend, CoreConfig, DIRECT_ALIGN, aligned, fs, now, run};
 
@@ -29,29 +28,29 @@ pub fn line(data_dir: &Path, io: Backend) -> Line {
     let path = nearest(data_dir).join(format!(".ringlog-probe-{}", std::process::id()));
     let config = CoreConfig { name: "doctor".to_owned(), backend: Some(io), ..CoreConfig::default() };
     match run(config, measure_and_remove(path)).and_then(|measured| measured) {
-        Ok(latencies) => judge(&latencies),
+        Ok(latencies) => judge(latencies),
         Err(error) => Line::warning(WHAT, format!("cannot be measured: {error}"), "look at the lines above"),
     }
 }
 
-async fn measure_and_remove(path: PathBuf) -> io::Result<Histogram<u64>> {
+async fn measure_and_remove(path: PathBuf) -> io::Result<Vec<Duration>> {
     let measured = measure(&path).await;
     let removed = fs::remove_file(&path).await;
     let latencies = measured?;
     removed.map(|()| latencies)
 }
 
-async fn measure(path: &Path) -> io::Result<Histogram<u64>> {
+async fn measure(path: &Path) -> io::Result<Vec<Duration>> {
     let options = OpenOptions::new().write(true).create(true).truncate(true).direct(true);
     let file = File::open(path, &options).await?;
     zero(&file).await?;
     let block = filled(DIRECT_ALIGN, 0x5a);
-    let mut latencies = Histogram::new_with_bounds(1, 60_000_000_000, 3).map_err(io::Error::other)?;
+    let mut latencies = Vec::new();
     let (begin, mut offset) = (now(), 0);
     while now() - begin < MEASURE_FOR {
         let sent = now();
         file.write_at(vec![block.clone()], offset, Sync::Data).await?;
-        latencies.saturating_record(u64::try_from((now() - sent).as_nanos()).unwrap_or(u64::MAX));
+        latencies.push(now() - sent);
         offset = (offset + DIRECT_ALIGN as u64) % FILE_BYTES;
     }
     Ok(latencies)
@@ -73,15 +72,19 @@ fn filled(bytes: usize, with: u8) -> Bytes {
     buffer.freeze()
 }
 
-fn judge(latencies: &Histogram<u64>) -> Line {
-    let at = |quantile| Duration::from_nanos(latencies.value_at_quantile(quantile));
+fn judge(mut latencies: Vec<Duration>) -> Line {
+    latencies.sort_unstable();
+    let percentile = |percent: usize| {
+        let rank = (latencies.len() * percent).div_ceil(100);
+        latencies[..rank].last().copied().unwrap_or_default()
+    };
     let micros = |duration: Duration| format!("{:.0} µs", duration.as_secs_f64() * 1e6);
-    let median = at(0.5);
+    let median = percentile(50);
     let detail = format!(
         "p50 {}, p99 {}, max {} over {} writes: an ack at `disk` takes at least as long",
         micros(median),
-        micros(at(0.99)),
-        micros(Duration::from_nanos(latencies.max())),
+        micros(percentile(99)),
+        micros(percentile(100)),
         latencies.len(),
     );
     let advice = if median > SLOW {
@@ -100,9 +103,13 @@ mod tests {
     use crate::doctor::Status;
 
     fn judged(micros: u64) -> Status {
-        let mut latencies = Histogram::new(3).unwrap();
-        latencies.record(micros * 1_000).unwrap();
-        judge(&latencies).status
+        judge(vec![Duration::from_micros(micros)]).status
+    }
+
+    #[test]
+    fn a_percentile_is_the_lowest_latency_that_so_many_writes_do_not_exceed() {
+        let detail = judge((1..=201).rev().map(Duration::from_micros).collect()).detail;
+        assert!(detail.starts_with("p50 101 µs, p99 199 µs, max 201 µs over 201 writes"), "{detail}");
     }
 
     #[test]
