@@ -256,7 +256,7 @@ impl Reader {
             self.memory = None;
         } else if self.memory.as_ref().is_none_or(|memory| memory.bytes() < have.min(whole)) {
             let holder: Weak<dyn Holder> = Rc::downgrade(&self.wire) as Weak<Wire>;
-            self.memory = Some(Box::pin(self.wire.gateway.reassembly.take_step(have, whole, &holder)).await);
+            self.memory = Some(self.wire.gateway.reassembly.take_step(have, whole, &holder).await);
         }
         if self.input.has_ended() || self.wire.outbox.is_closed() {
             return Err(Ended::Closed);

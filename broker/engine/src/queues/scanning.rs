@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use futures_util::future::select;
 use ringlog_queue::Found;
-use ringlog_reactor::{boxed, yield_now};
+use ringlog_reactor::yield_now;
 use ringlog_storage::ReadError;
 
 use super::live::LiveQueue;
@@ -36,7 +36,6 @@ impl LiveQueue {
     }
 
     /// Shows the machine the first batches with these offsets.
-    #[boxed]
     pub async fn scan(&self, offsets: Range<i64>) -> Result<(), ReadError> {
         let (records, mut from) = (&self.records, offsets.start);
         let (batches, aborted) = match records.batches_and_aborted(offsets.clone()).await {

@@ -29,7 +29,7 @@ async fn run(queue: Rc<LiveQueue>) {
         let changed = pin!(queue.changed.notified());
         let appended = pin!(queue.records.log().changed());
         // A worker that waits takes the next record, whatever its time to live is.
-        let next = if queue.line.is_empty() { Box::pin(queue.shed()).await } else { Ok(None) };
+        let next = if queue.line.is_empty() { queue.shed().await } else { Ok(None) };
         if queue.workers.get() == 0 {
             queue.records.rest();
         }

@@ -129,7 +129,10 @@ impl Worker {
     pub async fn next(&self, most: usize, waits: Waits) -> Result<Jobs, QueueError> {
         if self.role == Role::Guest {
             self.queue.consumers.touch();
-            self.queue.shed().await?;
+            // The call allocates, and most queues shed nothing.
+            if self.queue.config().sheds() {
+                self.queue.shed().await?;
+            }
         }
         loop {
             let mut pieces = self.take(most, waits).await?;
@@ -246,7 +249,7 @@ impl Worker {
     pub async fn ready(&self) {
         if let Some(offsets) = self.loading.take() {
             // Ignores the error: `Worker::next` gets it again.
-            let _ = Box::pin(self.load(offsets)).await;
+            let _ = self.load(offsets).await;
         }
         loop {
             let changes = self.changes();
