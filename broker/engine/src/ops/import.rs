@@ -15,7 +15,7 @@ use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::Ack;
 use ringlog_protocol::batch::{BatchHeader, Marker, compact, verify_crc};
 use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
-use ringlog_reactor::{boxed, wall_clock_ms};
+use ringlog_reactor::wall_clock_ms;
 use ringlog_storage::{AppendError, Partition};
 
 use super::produce::{ProduceError, admit, replicate};
@@ -67,7 +67,6 @@ impl Importer {
 
     /// Appends a batch that begins at the end of the log, unless `is_wanted` says no at that moment. It does
     /// not wait for the commit.
-    #[boxed]
     pub async fn append(
         &self,
         header: &BatchHeader,
@@ -86,7 +85,6 @@ impl Importer {
     }
 
     /// Takes the offsets from the end of the log on, without any record. Logs have no gaps.
-    #[boxed]
     pub async fn fill(
         &self,
         mut from: i64,
