@@ -75,18 +75,28 @@ fn id_of(((_, partition), new): &(Place, Committed)) -> Option<PartitionId> {
 ///
 /// # Errors
 /// If the client may not commit, or they cannot be stored now.
-#[boxed]
 pub async fn commit(
     coordinator: &GroupCoordinator,
     group: Allowed<to::UseGroup, &str>,
     client: CommitAs<'_>,
     offsets: Vec<(AllowedPlace, Option<Committed>)>,
 ) -> Result<(), ErrorKind> {
-    let (group, offsets) = (*group, without_proofs(offsets));
+    let offsets = admit(coordinator, *group, client, offsets)?;
+    if offsets.is_empty() { Ok(()) } else { coordinator.commit(ByBroker, *group, offsets).await }
+}
+
+/// Checks that the client may commit these offsets. Outside of the future, this is compiled only once.
+fn admit(
+    coordinator: &GroupCoordinator,
+    group: &str,
+    client: CommitAs<'_>,
+    offsets: Vec<(AllowedPlace, Option<Committed>)>,
+) -> Result<Vec<(Place, Option<Committed>)>, ErrorKind> {
+    let offsets = without_proofs(offsets);
     let id = |(place, new): &(Place, Option<Committed>)| id_of(&(place.clone(), new.clone()?));
     let partitions = offsets.iter().map(id).collect::<Option<Vec<_>>>().unwrap_or_default();
     coordinator.admit_commit(group, client, &partitions)?;
-    if offsets.is_empty() { Ok(()) } else { coordinator.commit(ByBroker, group, offsets).await }
+    Ok(offsets)
 }
 
 /// In place of the leader epoch: a mirror has stored this offset. Clients get -1, which is none.
