@@ -1,44 +1,27 @@
-//! What the node calls for this protocol. None of it is generic or `async`, so all of the protocol is
-//! compiled in this crate.
+//! What the node calls for a client. These functions give the table of requests to its connection.
 
-use std::pin::Pin;
-use std::rc::Rc;
-
-use ringlog_broker_base::config::NodeConfig;
+use futures_util::future::LocalBoxFuture;
 use ringlog_broker_base::cores::services::Services;
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::state::Security;
-use ringlog_broker_engine::shard::clients::Clients;
+use ringlog_broker_kafka_connection as connection;
 
-use crate::client::Core;
-use crate::connection::Connection;
-use crate::login;
-use crate::parcels::Parcels;
-use crate::table::served_by_node;
+use crate::table::TABLE;
 
 /// Authenticates a client, on shard 0. `None`: that has failed.
+#[inline(never)]
 pub fn log_in<'a>(
     stream: &'a Stream,
     security: &'a Security,
     caller: Caller,
     has_queues: bool,
-) -> Pin<Box<dyn Future<Output = Option<Caller>> + 'a>> {
-    Box::pin(login::log_in(stream, security, caller, served_by_node(has_queues)))
-}
-
-/// Adds what this protocol needs to the services of a core.
-pub fn add_state(services: &mut Services, config: &NodeConfig) {
-    services.add(Rc::new(Parcels::new(&services.get())));
-
-    services.add(Core::new(services, config));
+) -> LocalBoxFuture<'a, Option<Caller>> {
+    connection::log_in(stream, security, caller, TABLE, has_queues)
 }
 
 /// Serves a client on this core.
+#[inline(never)]
 pub fn serve(services: &Services, stream: Stream, caller: Caller) {
-    let (clients, core): (Rc<Clients>, Rc<Core>) = (services.get(), services.get());
-    clients.serve(0, |id| {
-        let connection = Connection::new(id, stream, caller, core);
-        (connection.clone(), connection.serve())
-    });
+    connection::serve(services, stream, caller, TABLE);
 }

@@ -22,6 +22,8 @@ const MOVED_AGAIN: &[(&str, &str)] = &[
     ("ringlog_broker_amqp", "ringlog_broker_gateway::amqp"),
     ("ringlog_broker_mqtt", "ringlog_broker_gateway::mqtt"),
     ("ringlog_broker_stomp", "ringlog_broker_gateway::stomp"),
+    ("ringlog_broker_kafka::connection", "ringlog_broker_kafka_connection::connection"),
+    ("ringlog_broker_kafka::handlers::metadata", "ringlog_broker_kafka_connection::handlers::metadata"),
 ];
 
 /// Starts logging. Without [`VARIABLE`], `serve` logs what it does, and other subcommands log only problems.

@@ -68,7 +68,8 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     // Without `CONTROL`, a protocol cannot bypass the operations: see broker/control/src/inside.rs.
     ("broker/native/connection", CONNECTION, &[BASE, ENGINE]),
     ("broker/native", "ringlog-broker-native", &[BASE, ENGINE, OFFSITE, CONNECTION]),
-    ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE]),
+    ("broker/kafka/connection", "ringlog-broker-kafka-connection", &[BASE, ENGINE]),
+    ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE, "ringlog-broker-kafka-connection"]),
     ("broker/gateway", GATEWAY, &[BASE, ENGINE, "ringlog-client"]),
     // Without `ENGINE`, it reaches records only as a client.
     ("broker/http", HTTP, &[BASE, "ringlog-schemas", "ringlog-client"]),

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::access_changes::{before_change, catch_up, check_change, users_and_acls};
 use ringlog_broker_engine::ops::permissions::{Action, to};
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{Refusal, invalid, refusal, refused};
 use ringlog_kafka::messages::create_acls_request::AclCreation;
 use ringlog_kafka::messages::create_acls_response::AclCreationResult;
 use ringlog_kafka::messages::delete_acls_request::DeleteAclsFilter;
@@ -19,9 +21,6 @@ use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_security::access::{Key, Operation, Pattern, Permission, ResourceKind, Rule};
-
-use crate::client::Call;
-use crate::errors::{Refusal, invalid, refusal, refused};
 
 const UNKNOWN: i8 = 0;
 /// In a filter: any value.

@@ -3,6 +3,10 @@
 use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_kafka_connection::authorized_operations::allowed;
+use ringlog_broker_kafka_connection::brokers::{Broker, Brokers, ids_of, own_id};
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::refused;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_cluster_response::DescribeClusterBroker;
 use ringlog_kafka::messages::list_partition_reassignments_response::{
@@ -15,11 +19,6 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::reply::text;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::Resource;
-
-use crate::authorized_operations::allowed;
-use crate::brokers::{Broker, Brokers, ids_of, own_id};
-use crate::client::Call;
-use crate::errors::refused;
 
 /// Kinds of endpoints.
 const BROKERS: i8 = 1;

@@ -12,6 +12,11 @@ use ringlog_broker_base::metadata::topic_config::{
 };
 use ringlog_broker_engine::coordinators::groups::classic;
 use ringlog_broker_engine::ops::remote_settings;
+use ringlog_broker_kafka_connection::brokers::own_id;
+use ringlog_broker_kafka_connection::client::{Call, Core};
+use ringlog_broker_kafka_connection::errors::{
+    Refusal, for_missing_topic, invalid, number_and_message, refusal, refused,
+};
 
 use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::error::TopicError;
@@ -34,9 +39,6 @@ use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::cluster::state::KAFKA;
 
 use super::{group_configs, move_rates};
-use crate::brokers::own_id;
-use crate::client::{Call, Core};
-use crate::errors::{Refusal, for_missing_topic, invalid, number_and_message, refusal, refused};
 
 /// Kinds of resources.
 const TOPIC: i8 = 2;

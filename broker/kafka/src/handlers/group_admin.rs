@@ -1,12 +1,18 @@
-//! OffsetFetch, DescribeGroups, ListGroups and DeleteGroups: requests about several groups, which may be on
-//! several cores.
+//! OffsetFetch, OffsetDelete, DescribeGroups, ListGroups and DeleteGroups. All but OffsetDelete are about
+//! several groups, which may be on several cores.
 
 use ringlog_broker_engine::coordinators::groups::administration;
 use ringlog_broker_engine::coordinators::groups::described::{Described, Listed};
 use ringlog_broker_engine::coordinators::offsets::{self, ByTopic, Found};
+use ringlog_broker_kafka_connection::authorized_operations::allowed_on_group;
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{code_of, number, refused};
 use ringlog_kafka::messages::delete_groups_response::DeletableGroupResult;
 use ringlog_kafka::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use ringlog_kafka::messages::list_groups_response::ListedGroup;
+use ringlog_kafka::messages::offset_delete_response::{
+    OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
+};
 use ringlog_kafka::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
@@ -16,9 +22,6 @@ use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, StrBytes};
 
 use super::share_groups;
-use crate::authorized_operations::allowed_on_group;
-use crate::client::Call;
-use crate::errors::{code_of, number, refused};
 
 fn describe_group(group: Described) -> DescribedGroup {
     let members = group.members.into_iter().map(|member| {
@@ -116,6 +119,34 @@ fn as_one_group(found: OffsetFetchResponseGroup, version: i16) -> OffsetFetchRes
     });
     let response = OffsetFetchResponse::default().with_topics(topics.collect());
     if version >= 2 { response.with_error_code(found.error_code) } else { response }
+}
+
+/// Deletes offsets of topics that no member of the group reads.
+pub async fn delete_offsets(call: &Call, asked: OffsetDeleteRequest) -> OffsetDeleteResponse {
+    let places = asked
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|one| (topic.name.as_str(), one.partition_index)));
+    let done = async {
+        let group = call.check(asked.group_id.as_str())?;
+        let coordinator = call.core.groups.of(*group).await.map_err(code_of)?;
+        offsets::delete(&coordinator, &call.caller, group, &Vec::from_iter(places)).await.map_err(code_of)
+    };
+    let mut results = match done.await {
+        Ok(results) => results.into_iter(),
+        Err(code) => return OffsetDeleteResponse::default().with_error_code(code.code()),
+    };
+    let topics = asked.topics.iter().map(|topic| {
+        let partitions = topic.partitions.iter().zip(&mut results).map(|(one, result)| {
+            OffsetDeleteResponsePartition::default()
+                .with_partition_index(one.partition_index)
+                .with_error_code(number(result.err()))
+        });
+        OffsetDeleteResponseTopic::default()
+            .with_name(topic.name.clone())
+            .with_partitions(partitions.collect())
+    });
+    OffsetDeleteResponse::default().with_topics(topics.collect())
 }
 
 /// A group of either protocol, if there is one.

@@ -8,11 +8,10 @@ use ringlog_broker_base::metadata::topic_config::{Described, SettingChange};
 use ringlog_broker_engine::coordinators::groups::consumer::{HEARTBEAT, SESSION};
 use ringlog_broker_engine::ops::error::{ErrorKind, HasKind};
 use ringlog_broker_engine::queues::{administration, inspection};
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{Refusal, refusal};
 use ringlog_kafka::Code;
 use ringlog_reactor::cold::ColdCollect;
-
-use crate::client::Call;
-use crate::errors::{Refusal, refusal};
 
 /// The setting that Kafka does not have. Its clients cannot be expected to name it.
 const OWN: &str = "order";

@@ -6,14 +6,13 @@ use std::sync::Arc;
 use futures_util::stream::{self, StreamExt};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_engine::ops::replicas::of_any_topic;
+use ringlog_broker_kafka_connection::client::Call;
 use ringlog_kafka::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use ringlog_kafka::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
 use ringlog_kafka::reply::text;
 use ringlog_reactor::fs;
-
-use crate::client::Call;
 
 /// The other cores are asked about this many topics together, so that they wake up once for all of them.
 const ASKED_AT_ONCE: usize = 64;

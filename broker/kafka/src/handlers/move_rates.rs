@@ -3,9 +3,8 @@
 use ringlog_broker_base::metadata::topic_config::{Described, SettingChange};
 use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_kafka_connection::errors::{Refusal, invalid};
 use ringlog_replication::cluster::settings::{MOVE_RATE, move_rate_of};
-
-use crate::errors::{Refusal, invalid};
 
 const RATES: [&str; 2] = ["follower.replication.throttled.rate", "leader.replication.throttled.rate"];
 

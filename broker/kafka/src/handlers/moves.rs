@@ -8,6 +8,9 @@ use ringlog_broker_engine::ops::layout::{Layout, cluster_id};
 use ringlog_broker_engine::ops::owners::locate;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_kafka_connection::brokers::node_of;
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{Refusal, number, number_and_message, refusal, refused};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -19,10 +22,6 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::reply::text;
 use ringlog_replication::cluster::command::{Command, Refusal as Refused};
-
-use crate::brokers::node_of;
-use crate::client::Call;
-use crate::errors::{Refusal, number, number_and_message, refusal, refused};
 
 /// The kind of an election that may lose records.
 const UNCLEAN: i8 = 1;

@@ -4,6 +4,10 @@ use ringlog_broker_engine::coordinators::topic_id::uuid_of;
 use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_kafka_connection::authorized_operations::allowed;
+use ringlog_broker_kafka_connection::brokers::ids_of;
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::describe_partition;
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
@@ -13,11 +17,6 @@ use ringlog_kafka::reply::text;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_replication::cluster::state::PartitionId;
 use ringlog_security::access::Resource;
-
-use super::metadata::describe_partition;
-use crate::authorized_operations::allowed;
-use crate::brokers::ids_of;
-use crate::client::Call;
 
 /// The most partitions of one reply, as in Kafka.
 const MOST: usize = 2_000;

@@ -3,15 +3,14 @@
 
 use ringlog_broker_engine::ops::cluster;
 use ringlog_broker_engine::ops::status::{self, QuorumStatus};
+use ringlog_broker_kafka_connection::brokers::id_of;
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{Refusal, refusal, refused};
 use ringlog_kafka::messages::describe_quorum_response::{Node, PartitionData, ReplicaState, TopicData};
 use ringlog_kafka::messages::{
     DescribeQuorumRequest, DescribeQuorumResponse, UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
 use ringlog_kafka::{Code, Uuid};
-
-use crate::brokers::id_of;
-use crate::client::Call;
-use crate::errors::{Refusal, refusal, refused};
 
 /// Kafka's name for the metadata log, which has one partition.
 const METADATA_TOPIC: &str = "__cluster_metadata";

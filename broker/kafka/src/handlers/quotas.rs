@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use ringlog_broker_engine::ops::access_changes::{check_change, quotas};
 use ringlog_broker_engine::ops::permissions::to;
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{Refusal, invalid, number_and_message, refusal, refused};
 use ringlog_kafka::messages::describe_client_quotas_request::ComponentData;
 use ringlog_kafka::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use ringlog_kafka::messages::{
@@ -13,9 +15,6 @@ use ringlog_kafka::messages::{
 };
 use ringlog_kafka::reply::text;
 use ringlog_security::access::{Change, Entity, Key, Name, Rate};
-
-use crate::client::Call;
-use crate::errors::{Refusal, invalid, number_and_message, refusal, refused};
 
 const USER: &str = "user";
 const CLIENT: &str = "client-id";

@@ -1,13 +1,12 @@
 //! DeleteRecords: lets partitions begin at a later offset.
 
 use ringlog_broker_engine::ops::delete_records::{Deletion, delete_records};
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::number;
 use ringlog_kafka::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
 use ringlog_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-
-use crate::client::Call;
-use crate::errors::number;
 
 /// Means the end of the log.
 const END: i64 = -1;

@@ -12,15 +12,14 @@ use ringlog_broker_engine::ops::partitions::led;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::queues::registry::Queues;
 use ringlog_broker_engine::queues::schedule_export;
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{code_of, for_readers};
+use ringlog_broker_kafka_connection::leader_epoch::check_epoch;
 use ringlog_kafka::Code;
 use ringlog_kafka::schedules::{Answer, ScheduleRequest, SourceSchedule, decode_requests, encode_answers};
 use ringlog_reactor::cold::ColdSort;
 use ringlog_security::access::Rate;
 use ringlog_storage::PartitionId;
-
-use crate::client::Call;
-use crate::errors::{code_of, for_readers};
-use crate::leader_epoch::check_epoch;
 
 /// A request for one schedule, with its index and its partition.
 type Located = (usize, Allowed<to::Consume, PartitionId>, ScheduleRequest);

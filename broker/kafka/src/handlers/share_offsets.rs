@@ -10,6 +10,11 @@ use ringlog_broker_engine::ops::error::{ErrorKind, HasKind};
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::queues::administration::{self, config_of};
 use ringlog_broker_engine::queues::inspection::{self, Described};
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{
+    Refusal, code_of, for_share_groups, number, number_and_message, refusal, refused,
+};
+use ringlog_broker_kafka_connection::stated_ms;
 use ringlog_kafka::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestTopic;
 use ringlog_kafka::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
@@ -26,10 +31,7 @@ use ringlog_kafka::{Code, Header, Uuid};
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::wall_clock_ms;
 
-use super::share_groups::{find, for_share_groups};
-use crate::client::Call;
-use crate::errors::{Refusal, code_of, number, number_and_message, refusal, refused};
-use crate::quota;
+use super::share_groups::find;
 
 /// The start and the lag of queues.
 pub async fn describe(call: Call, mut request: Request) -> Result<Bytes, RequestError> {
@@ -45,7 +47,7 @@ pub async fn describe(call: Call, mut request: Request) -> Result<Bytes, Request
             topics: found.unwrap_or_default(),
         });
     }
-    Ok(encode_offsets(header, quota::stated_ms(&call), &groups))
+    Ok(encode_offsets(header, stated_ms(&call), &groups))
 }
 
 async fn offsets_of(

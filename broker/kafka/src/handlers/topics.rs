@@ -13,6 +13,9 @@ use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::topics;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_kafka_connection::brokers::{node_of, own_id};
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{Refusal, invalid, refusal, refused};
 use ringlog_kafka::messages::create_partitions_request::CreatePartitionsTopic;
 use ringlog_kafka::messages::create_partitions_response::CreatePartitionsTopicResult;
 use ringlog_kafka::messages::create_topics_request::CreatableTopic;
@@ -30,9 +33,6 @@ use ringlog_replication::cluster::command::Refusal as Refused;
 use ringlog_replication::cluster::state::PartitionId;
 
 use super::configs::{source, trimmed, value_of};
-use crate::brokers::{node_of, own_id};
-use crate::client::Call;
-use crate::errors::{Refusal, invalid, refusal, refused};
 
 /// Creates topics, all at the same time.
 pub async fn create(call: &Call, asked: CreateTopicsRequest) -> CreateTopicsResponse {

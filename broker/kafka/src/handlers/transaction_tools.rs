@@ -12,6 +12,8 @@ use ringlog_broker_engine::ops::partitions::led;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::ops::producers;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{code_of, number, refused};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use ringlog_kafka::messages::describe_transactions_response::{TopicData, TransactionState};
@@ -28,8 +30,6 @@ use ringlog_reactor::wall_clock_ms;
 use ringlog_storage::{ActiveProducer, PartitionId};
 
 use super::schedules;
-use crate::client::Call;
-use crate::errors::{code_of, number, refused};
 
 /// Lists the transactions that this node coordinates.
 pub async fn list(call: &Call, asked: ListTransactionsRequest) -> ListTransactionsResponse {

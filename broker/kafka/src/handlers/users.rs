@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_broker_engine::ops::access_changes::{before_change, check_change, users_and_acls};
+use ringlog_broker_kafka_connection::client::Call;
+use ringlog_broker_kafka_connection::errors::{Refusal, number_and_message, refused};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use ringlog_kafka::messages::describe_user_scram_credentials_response::{
@@ -15,9 +17,6 @@ use ringlog_kafka::messages::{
 use ringlog_kafka::reply::text;
 use ringlog_security::access::{Change, Key};
 use ringlog_security::sasl::credential::{Credential, Hash};
-
-use crate::client::Call;
-use crate::errors::{Refusal, number_and_message, refused};
 
 /// Kafka's number of a mechanism.
 fn number_of(hash: Hash) -> i8 {

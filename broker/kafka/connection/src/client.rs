@@ -41,23 +41,24 @@ use crate::errors::code_of;
 
 /// A core that serves Kafka's clients.
 pub struct Core {
+    /// The shard of this core.
     pub shard: Rc<Shard>,
     /// The consumer groups whose log is here.
     pub groups: Rc<Coordinators<GroupCoordinator>>,
     /// The transactional ids whose log is here.
-    pub transactions: Rc<Coordinators<TransactionCoordinator>>,
+    pub(crate) transactions: Rc<Coordinators<TransactionCoordinator>>,
     /// The members of the share groups whose coordinator is here.
     pub share_members: RefCell<Members>,
     /// Fetches of clients on other cores that wait for records here.
-    pub watches: FetchWaits,
+    pub(crate) watches: FetchWaits,
     /// Batches on their way to other cores, and from them.
-    pub parcels: Rc<Parcels>,
+    pub(crate) parcels: Rc<Parcels>,
     /// The fetch sessions of the clients.
-    pub sessions: SessionBudget,
+    pub(crate) sessions: SessionBudget,
     /// What the fetch that is being answered has found.
-    pub gathered: RefCell<Gathered>,
+    pub(crate) gathered: RefCell<Gathered>,
     /// Memory for the commits whose replies wait.
-    pub commits: RefCell<BytesMut>,
+    pub(crate) commits: RefCell<BytesMut>,
 
     /// The data directory of the node.
     pub data_dir: PathBuf,
@@ -68,7 +69,7 @@ pub struct Core {
 
 impl Core {
     /// A core without clients.
-    pub fn new(services: &Services, config: &NodeConfig) -> Rc<Core> {
+    pub(crate) fn new(services: &Services, config: &NodeConfig) -> Rc<Core> {
         Rc::new(Core {
             shard: services.get(),
             groups: services.get(),
@@ -91,7 +92,7 @@ impl Core {
 }
 
 /// A client.
-pub struct Client {
+pub(crate) struct Client {
     /// The core that has the client's socket.
     pub core: Rc<Core>,
     /// The client's connection.
@@ -152,6 +153,7 @@ pub struct Call {
     pub caller: Arc<Caller>,
     /// The kind of the request.
     pub kind: ApiKey,
+    /// The version of the request.
     pub version: i16,
     /// Whether the client has looked for newer leaders.
     pub last_resort: Rc<LastResort>,

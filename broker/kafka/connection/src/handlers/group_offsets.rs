@@ -1,4 +1,4 @@
-//! OffsetCommit, TxnOffsetCommit and OffsetDelete: up to where a group has read.
+//! OffsetCommit and TxnOffsetCommit: up to where a group has read.
 
 use ringlog_broker_base::limits::OFFSETS_KEPT_MS;
 use ringlog_broker_engine::coordinators::groups::member::CommitAs;
@@ -9,15 +9,11 @@ use ringlog_kafka::group_log::Committed;
 use ringlog_kafka::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
-use ringlog_kafka::messages::offset_delete_response::{
-    OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
-};
 use ringlog_kafka::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use ringlog_kafka::messages::{
-    ApiKey, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
-    TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+    ApiKey, OffsetCommitRequest, OffsetCommitResponse, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 
 use crate::client::Call;
@@ -117,34 +113,6 @@ pub async fn commit_in_transaction(call: &Call, asked: TxnOffsetCommitRequest) -
 /// kept for longer than usual. Then its age begins later, so that it expires at the right time.
 fn counts_from(now_ms: i64, kept_ms: i64) -> i64 {
     now_ms.saturating_add(kept_ms.saturating_sub(OFFSETS_KEPT_MS).max(0))
-}
-
-/// Deletes offsets of topics that no member of the group reads.
-pub async fn delete(call: &Call, asked: OffsetDeleteRequest) -> OffsetDeleteResponse {
-    let places = asked
-        .topics
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|one| (topic.name.as_str(), one.partition_index)));
-    let done = async {
-        let group = call.check(asked.group_id.as_str())?;
-        let coordinator = call.core.groups.of(*group).await.map_err(code_of)?;
-        offsets::delete(&coordinator, &call.caller, group, &Vec::from_iter(places)).await.map_err(code_of)
-    };
-    let mut results = match done.await {
-        Ok(results) => results.into_iter(),
-        Err(code) => return OffsetDeleteResponse::default().with_error_code(code.code()),
-    };
-    let topics = asked.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().zip(&mut results).map(|(one, result)| {
-            OffsetDeleteResponsePartition::default()
-                .with_partition_index(one.partition_index)
-                .with_error_code(number(result.err()))
-        });
-        OffsetDeleteResponseTopic::default()
-            .with_name(topic.name.clone())
-            .with_partitions(partitions.collect())
-    });
-    OffsetDeleteResponse::default().with_topics(topics.collect())
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
+    /// An error with its own message.
     pub fn new(code: Code, message: impl ToString) -> Refusal {
         Refusal { code, message: message.to_string() }
     }
@@ -95,6 +96,7 @@ pub fn code_of(kind: ErrorKind) -> Code {
 
 /// An error of Kafka or of an operation.
 pub trait IntoCode {
+    /// Kafka's error for this one.
     fn into_code(self) -> Code;
 }
 
@@ -111,13 +113,14 @@ impl IntoCode for ErrorKind {
 }
 
 /// Puts an error and its message into a reply or one of its items. Their types share no trait.
+#[macro_export]
 macro_rules! refused {
     ($reply:expr, $error:expr) => {{
         let $crate::errors::Refusal { code, message } = $error.into();
         $reply.with_error_code(code.code()).with_error_message(Some(message.into()))
     }};
 }
-pub(crate) use refused;
+pub use refused;
 
 /// The number of an error; 0 if there is none.
 pub fn number(error: Option<impl IntoCode>) -> i16 {
@@ -174,6 +177,18 @@ pub fn for_clients(request: ApiKey, version: i16, error: impl IntoCode) -> Code 
         (ApiKey::TxnOffsetCommit, Code::StaleMemberEpoch) => Code::IllegalGeneration,
         (ApiKey::OffsetCommit, Code::StaleMemberEpoch) if version < 9 => Code::IllegalGeneration,
         _ => code,
+    }
+}
+
+/// The error for a queue that cannot be created. Members give up after one that they do not expect.
+pub fn for_share_groups(error: impl HasKind) -> Refusal {
+    match error.kind() {
+        ErrorKind::GroupInUse => Refusal::new(Code::GroupIdNotFound, error),
+        ErrorKind::InvalidConfig | ErrorKind::InvalidPartitionCount => {
+            Refusal::new(Code::InvalidRequest, error)
+        }
+        ErrorKind::InvalidGroupId | ErrorKind::NotCoordinator => refusal(&error),
+        _ => Refusal::new(Code::CoordinatorNotAvailable, error),
     }
 }
 

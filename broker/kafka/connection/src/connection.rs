@@ -23,19 +23,19 @@ use ringlog_kafka::messages::ApiKey;
 use ringlog_reactor::{spawn, timeout, turn_began};
 
 use super::client::{Client, Core};
+use super::dispatch::{self, Table, served_by_node};
 use super::in_place::{self, Taken};
 use super::login::{Dialogue, Step};
-
+use super::long_produce;
 use super::receiver::{Ending, Next, Received, Receiver};
 use super::reply::{LISTENER, Reply};
 use super::reply_queue::{ReplyQueue, Waiting};
-use super::table::served_by_node;
 use super::unserved::note;
-use super::{long_produce, table};
 
 /// One client of Kafka's protocol.
 pub struct Connection {
     client: Rc<Client>,
+    table: Table,
     this: Weak<Connection>,
 }
 
@@ -74,7 +74,13 @@ impl ClientOfCore for Connection {
 
 impl Connection {
     /// A connection that is not served yet.
-    pub fn new(id: ConnectionId, stream: Stream, caller: Caller, core: Rc<Core>) -> Rc<Connection> {
+    pub fn new(
+        id: ConnectionId,
+        stream: Stream,
+        caller: Caller,
+        core: Rc<Core>,
+        table: Table,
+    ) -> Rc<Connection> {
         let caller = RefCell::new(Arc::new(caller));
         let throttle =
             RefCell::new(Rc::new(Throttle::new(core.shard.security(), Arc::clone(&caller.borrow()))));
@@ -92,7 +98,7 @@ impl Connection {
             share,
             last_resort,
         });
-        Rc::new_cyclic(|this| Connection { client, this: this.clone() })
+        Rc::new_cyclic(|this| Connection { client, table, this: this.clone() })
     }
 
     /// Serves the client until it disconnects, breaks the protocol, or is disconnected.
@@ -106,7 +112,8 @@ impl Connection {
         if let Err(ending) = self.receive().await {
             tracing::debug!(connection = self.client.id.number, %ending, "connection ended");
             let Client { core, caller, .. } = &*self.client;
-            note(&ending, &served_by_node(core.shard.has_queues()), &caller.borrow(), core.shard.security());
+            let served = served_by_node(self.table, core.shard.has_queues());
+            note(&ending, &served, &caller.borrow(), core.shard.security());
         }
         // The connection counts until other cores no longer keep its batches.
         Box::pin(self.client.settle()).await;
@@ -127,7 +134,7 @@ impl Connection {
     async fn receive(&self) -> Result<(), Ending> {
         let (client, holder): (_, Weak<dyn Holder>) = (&self.client, self.this.clone());
         let mut receiver = Receiver::new(&self.client.stream, client.core.shard.reassembly_budget(), holder);
-        let served = served_by_node(client.core.shard.has_queues());
+        let served = served_by_node(self.table, client.core.shard.has_queues());
         let mut login = Dialogue::new(client.core.shard.security(), &served);
         while !self.outbox().is_closed() {
             let mut appended = 0;
@@ -174,7 +181,9 @@ impl Connection {
             }
         };
         Ok(match login.take(bytes, &caller).await? {
-            Step::Serve(request) => (table::begin(client, request, memory, in_place).await?, false),
+            Step::Serve(request) => {
+                (dispatch::begin(self.table, client, request, memory, in_place).await?, false)
+            }
             Step::Reply(reply, logged_in) => {
                 client.caller.replace(logged_in.map_or(caller, Arc::new));
                 (known(reply), false)

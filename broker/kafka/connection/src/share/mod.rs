@@ -5,6 +5,6 @@
 //! of it is stored. `handlers/share_*.rs` use them.
 
 pub mod members;
-pub mod outcomes;
-pub mod session;
-pub mod workers;
+pub(crate) mod outcomes;
+pub(crate) mod session;
+pub(crate) mod workers;

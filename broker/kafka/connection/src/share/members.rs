@@ -13,8 +13,8 @@ use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{Instant, now};
 
 /// The epochs with which a member joins and leaves.
-pub const JOIN: i32 = 0;
-pub const LEAVE: i32 = -1;
+pub(crate) const JOIN: i32 = 0;
+pub(crate) const LEAVE: i32 = -1;
 
 /// How often members that have timed out are removed from all groups.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
@@ -32,14 +32,20 @@ pub fn state_of(has_members: bool) -> &'static str {
 /// The partitions of a member, by the id of their topic.
 pub type Assignment = Vec<(u64, Vec<i32>)>;
 
+/// A member of a share group.
 #[derive(Clone, Debug)]
 pub struct Member {
     /// The group's epoch when the member's assignment was last changed.
     pub epoch: i32,
+    /// The client's name.
     pub client: String,
+    /// The client's address.
     pub host: String,
+    /// The rack that the client has named.
     pub rack: Option<String>,
+    /// The topics that the member subscribes to.
     pub topics: BTreeSet<String>,
+    /// The partitions that the member fetches from.
     pub assignment: Assignment,
     /// After this time, the member has timed out.
     pub until: Instant,
@@ -52,12 +58,16 @@ impl Member {
     }
 }
 
+/// A share group.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
+    /// Rises with each new assignment of a member.
     pub epoch: i32,
+    /// The members, by their ids.
     pub members: BTreeMap<String, Member>,
 }
 
+/// The share groups of a core.
 #[derive(Default)]
 pub struct Members {
     groups: BTreeMap<String, Group>,
@@ -121,6 +131,7 @@ impl Members {
         Ok(group.members.entry(id.to_owned()).insert_entry(member).into_mut())
     }
 
+    /// Removes a member, and its group if that has no other.
     pub fn remove(&mut self, name: &str, id: &str) -> Result<(), Code> {
         let group = self.groups.get_mut(name).ok_or(Code::UnknownMemberId)?;
         group.members.remove(id).ok_or(Code::UnknownMemberId)?;

@@ -2,7 +2,7 @@
 //! group. That needs no allocation, no task and no mailbox. Batches for other cores go into `parcels.rs`.
 //!
 //! Invariant: this refuses nothing and waits for nothing. A request that needs more goes the general way, by
-//! `table.rs`; a produce does so from the first batch that needs more. So both ways give the same answers.
+//! `dispatch.rs`; a produce does so from the first batch that needs more. So both ways give the same answers.
 //! A fetch is an exception: both ways use its handler, which may refuse its session or wait for records.
 //! Tested by `both_ways_give_the_same_answers`, `one_core_and_several_give_the_same_answers_to_fetches` and
 //! `heartbeats_in_place_keep_members_of_both_protocols_in_their_groups`.

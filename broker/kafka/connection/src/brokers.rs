@@ -15,8 +15,11 @@ use ringlog_reactor::cold::ColdCollect;
 pub struct Broker {
     /// The broker's number.
     pub id: BrokerId,
+    /// The host that clients connect to.
     pub host: StrBytes,
+    /// The port that clients connect to.
     pub port: i32,
+    /// The node's rack, if it has one.
     pub rack: Option<StrBytes>,
 }
 
