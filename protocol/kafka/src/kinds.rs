@@ -1,7 +1,8 @@
 //! The requests that a broker can answer, and their replies.
 //!
 //! The decoders and encoders of `kafka-protocol` are generic, so each crate that calls them would compile all
-//! of them again. The functions here are not, so only this crate does.
+//! of them again. The functions here are not, so only this crate does. Those of administrative requests have
+//! `#[inline]` instead: their only user is `broker/kafka/`, which a release compiles for size.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::*;
@@ -34,10 +35,12 @@ pub trait ReplyBody {
     fn set_throttle_ms(&mut self, _version: i16, _pause_ms: i32) {}
 }
 
-/// A reply that states a pause is followed by the name of that field.
+/// The attribute decides which crate compiles the functions. A reply that states a pause is followed by the
+/// name of that field.
 macro_rules! kinds {
-    ($($request:ident => $reply:ident $(. $throttle:ident)?,)*) => {$(
+    (#[$inline:meta] $($request:ident => $reply:ident $(. $throttle:ident)?,)*) => {$(
         impl RequestBody for $request {
+            #[$inline]
             fn read(mut bytes: Bytes, version: i16) -> anyhow::Result<Self> {
                 Decodable::decode(&mut bytes, version)
             }
@@ -48,15 +51,18 @@ macro_rules! kinds {
                 Self::header_version(version) > 0
             }
 
+            #[$inline]
             fn length(&self, version: i16) -> anyhow::Result<usize> {
                 self.compute_size(version)
             }
 
+            #[$inline]
             fn write(&self, to: &mut BytesMut, version: i16) -> anyhow::Result<()> {
                 self.encode(to, version)
             }
 
-            $(fn set_throttle_ms(&mut self, version: i16, pause_ms: i32) {
+            $(#[$inline]
+            fn set_throttle_ms(&mut self, version: i16, pause_ms: i32) {
                 self.$throttle = pause_ms;
                 // The encoders of some early versions refuse the field.
                 if pause_ms > 0 && self.length(version).is_err() {
@@ -67,17 +73,41 @@ macro_rules! kinds {
     )*};
 }
 
+// The requests that producers and consumers wait for.
 kinds! {
+    #[inline(never)]
     AddOffsetsToTxnRequest => AddOffsetsToTxnResponse.throttle_time_ms,
     AddPartitionsToTxnRequest => AddPartitionsToTxnResponse.throttle_time_ms,
+    ApiVersionsRequest => ApiVersionsResponse.throttle_time_ms,
+    ConsumerGroupHeartbeatRequest => ConsumerGroupHeartbeatResponse.throttle_time_ms,
+    EndTxnRequest => EndTxnResponse.throttle_time_ms,
+    FetchRequest => FetchResponse.throttle_time_ms,
+    FindCoordinatorRequest => FindCoordinatorResponse.throttle_time_ms,
+    HeartbeatRequest => HeartbeatResponse.throttle_time_ms,
+    InitProducerIdRequest => InitProducerIdResponse.throttle_time_ms,
+    JoinGroupRequest => JoinGroupResponse.throttle_time_ms,
+    LeaveGroupRequest => LeaveGroupResponse.throttle_time_ms,
+    ListOffsetsRequest => ListOffsetsResponse.throttle_time_ms,
+    MetadataRequest => MetadataResponse.throttle_time_ms,
+    OffsetCommitRequest => OffsetCommitResponse.throttle_time_ms,
+    OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse.throttle_time_ms,
+    ProduceRequest => ProduceResponse.throttle_time_ms,
+    SaslAuthenticateRequest => SaslAuthenticateResponse,
+    SaslHandshakeRequest => SaslHandshakeResponse,
+    ShareGroupHeartbeatRequest => ShareGroupHeartbeatResponse.throttle_time_ms,
+    SyncGroupRequest => SyncGroupResponse.throttle_time_ms,
+    TxnOffsetCommitRequest => TxnOffsetCommitResponse.throttle_time_ms,
+}
+
+// The administrative requests.
+kinds! {
+    #[inline]
     AlterClientQuotasRequest => AlterClientQuotasResponse.throttle_time_ms,
     AlterConfigsRequest => AlterConfigsResponse.throttle_time_ms,
     AlterPartitionReassignmentsRequest => AlterPartitionReassignmentsResponse.throttle_time_ms,
     AlterShareGroupOffsetsRequest => AlterShareGroupOffsetsResponse.throttle_time_ms,
     AlterUserScramCredentialsRequest => AlterUserScramCredentialsResponse.throttle_time_ms,
-    ApiVersionsRequest => ApiVersionsResponse.throttle_time_ms,
     ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse.throttle_time_ms,
-    ConsumerGroupHeartbeatRequest => ConsumerGroupHeartbeatResponse.throttle_time_ms,
     CreateAclsRequest => CreateAclsResponse.throttle_time_ms,
     CreatePartitionsRequest => CreatePartitionsResponse.throttle_time_ms,
     CreateTopicsRequest => CreateTopicsResponse.throttle_time_ms,
@@ -94,35 +124,18 @@ kinds! {
     DescribeLogDirsRequest => DescribeLogDirsResponse.throttle_time_ms,
     DescribeProducersRequest => DescribeProducersResponse.throttle_time_ms,
     DescribeQuorumRequest => DescribeQuorumResponse,
-    UnregisterBrokerRequest => UnregisterBrokerResponse.throttle_time_ms,
     DescribeShareGroupOffsetsRequest => DescribeShareGroupOffsetsResponse.throttle_time_ms,
     DescribeTopicPartitionsRequest => DescribeTopicPartitionsResponse.throttle_time_ms,
     DescribeTransactionsRequest => DescribeTransactionsResponse.throttle_time_ms,
     DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse.throttle_time_ms,
     ElectLeadersRequest => ElectLeadersResponse.throttle_time_ms,
-    EndTxnRequest => EndTxnResponse.throttle_time_ms,
-    FetchRequest => FetchResponse.throttle_time_ms,
-    FindCoordinatorRequest => FindCoordinatorResponse.throttle_time_ms,
-    HeartbeatRequest => HeartbeatResponse.throttle_time_ms,
     IncrementalAlterConfigsRequest => IncrementalAlterConfigsResponse.throttle_time_ms,
-    InitProducerIdRequest => InitProducerIdResponse.throttle_time_ms,
-    JoinGroupRequest => JoinGroupResponse.throttle_time_ms,
-    LeaveGroupRequest => LeaveGroupResponse.throttle_time_ms,
     ListGroupsRequest => ListGroupsResponse.throttle_time_ms,
-    ListOffsetsRequest => ListOffsetsResponse.throttle_time_ms,
     ListPartitionReassignmentsRequest => ListPartitionReassignmentsResponse.throttle_time_ms,
     ListTransactionsRequest => ListTransactionsResponse.throttle_time_ms,
-    MetadataRequest => MetadataResponse.throttle_time_ms,
-    OffsetCommitRequest => OffsetCommitResponse.throttle_time_ms,
     OffsetDeleteRequest => OffsetDeleteResponse.throttle_time_ms,
     OffsetFetchRequest => OffsetFetchResponse.throttle_time_ms,
-    OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse.throttle_time_ms,
-    ProduceRequest => ProduceResponse.throttle_time_ms,
-    SaslAuthenticateRequest => SaslAuthenticateResponse,
-    SaslHandshakeRequest => SaslHandshakeResponse,
     ShareGroupDescribeRequest => ShareGroupDescribeResponse.throttle_time_ms,
-    ShareGroupHeartbeatRequest => ShareGroupHeartbeatResponse.throttle_time_ms,
-    SyncGroupRequest => SyncGroupResponse.throttle_time_ms,
-    TxnOffsetCommitRequest => TxnOffsetCommitResponse.throttle_time_ms,
+    UnregisterBrokerRequest => UnregisterBrokerResponse.throttle_time_ms,
     WriteTxnMarkersRequest => WriteTxnMarkersResponse,
 }
