@@ -60,28 +60,3 @@ impl Attention {
         now
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::sim::Simulation;
-    use crate::timer::sleep;
-
-    #[test]
-    fn a_gap_between_readings_counts_as_one_interval() {
-        Simulation::new(1).run(async {
-            let attention = Attention::new(Duration::from_secs(1));
-            let before = now();
-            sleep(Duration::from_secs(2)).await;
-            assert_eq!(attention.elapsed().as_secs(), 2);
-            sleep(Duration::from_secs(30)).await;
-            let within = now();
-            sleep(Duration::from_secs(30)).await;
-            assert_eq!((attention.elapsed().as_secs(), attention.since(before).as_secs()), (3, 3));
-            assert_eq!(attention.since(within), Duration::ZERO);
-            let after = now();
-            sleep(Duration::from_secs(2)).await;
-            assert_eq!((attention.since(before).as_secs(), attention.since(after).as_secs()), (5, 2));
-        });
-    }
-}

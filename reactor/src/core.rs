@@ -16,10 +16,10 @@ use std::task::{Context, Poll};
 use crate::activity::Activity;
 use crate::clock::{Instant, Random, now};
 use crate::driver::Driver;
+use crate::driver::simulated::SimulatedMachine;
 use crate::executor::Executor;
 use crate::op::{Aftermath, Entry, Event, Op};
 use crate::shared::Shared;
-use crate::sim::Machine;
 use crate::slab::{Key, Slab};
 use crate::timer::Timers;
 
@@ -40,6 +40,11 @@ pub(crate) fn try_with<R>(f: impl FnOnce(&Core) -> R) -> Option<R> {
     CURRENT.try_with(|current| current.borrow().as_deref().map(f)).ok().flatten()
 }
 
+/// Whether the calling task runs in a simulation.
+pub fn is_simulated() -> bool {
+    try_with(Core::is_simulated) == Some(true)
+}
+
 /// Makes `core` the current core of this thread until the result is dropped.
 ///
 /// # Panics If the thread already has a core.
@@ -53,7 +58,7 @@ pub(crate) fn enter(core: Rc<Core>) -> Entered {
 }
 
 /// Holds the current core. When it is dropped, all tasks and operations end.
-pub(crate) struct Entered {
+pub struct Entered {
     core: Rc<Core>,
 }
 
@@ -113,7 +118,7 @@ pub(crate) struct Core {
     /// are borrowed.
     closing: RefCell<Vec<RawFd>>,
     random: Random,
-    machine: Option<Rc<Machine>>,
+    machine: Option<Rc<dyn SimulatedMachine>>,
     activity: RefCell<Activity>,
     /// `None` in a simulation, which has no turns.
     turn_began: Cell<Option<Instant>>,
@@ -123,7 +128,7 @@ impl Core {
     pub(crate) fn new(shared: Arc<Shared>, driver: Driver) -> Core {
         let machine = driver.machine();
         let random = match &machine {
-            Some(machine) => Random::new(machine.world().random().next()),
+            Some(machine) => Random::new(machine.draw_seed()),
             None => Random::from_entropy(),
         };
         Core {
@@ -179,7 +184,7 @@ impl Core {
     }
 
     /// The simulated machine of this core, if there is one.
-    pub(crate) fn machine(&self) -> Option<&Rc<Machine>> {
+    pub(crate) fn machine(&self) -> Option<&Rc<dyn SimulatedMachine>> {
         self.machine.as_ref()
     }
 

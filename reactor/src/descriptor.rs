@@ -13,10 +13,11 @@ use crate::sys;
 
 /// The lowest simulated descriptor. It is far above the kernel's descriptors, so the two can never be
 /// confused.
-pub(crate) const FIRST_SIMULATED: RawFd = 1 << 30;
+pub const FIRST_SIMULATED: RawFd = 1 << 30;
 
+/// An open file or socket. Dropping it closes it.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Descriptor(RawFd);
+pub struct Descriptor(RawFd);
 
 impl Descriptor {
     /// Takes ownership of an open descriptor.
@@ -25,7 +26,17 @@ impl Descriptor {
         Descriptor(raw)
     }
 
-    pub(crate) fn raw(&self) -> RawFd {
+    /// Takes ownership of an open descriptor of a simulation.
+    ///
+    /// # Panics
+    /// If the number could be one of the kernel.
+    pub fn simulated(raw: RawFd) -> Descriptor {
+        assert!(raw >= FIRST_SIMULATED, "a simulation must not close a descriptor of the kernel");
+        Descriptor(raw)
+    }
+
+    /// The number of the descriptor.
+    pub fn raw(&self) -> RawFd {
         self.0
     }
 

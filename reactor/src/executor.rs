@@ -185,7 +185,7 @@ pub async fn yield_now() {
 }
 
 /// The message of a panic.
-pub(crate) fn panic_message(payload: &(dyn Any + Send)) -> String {
+pub fn panic_message(payload: &(dyn Any + Send)) -> String {
     let message = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
     let message = message.or_else(|| payload.downcast_ref::<String>().cloned());
     message.unwrap_or_else(|| "no message".to_owned())

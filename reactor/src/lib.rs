@@ -6,7 +6,7 @@
 //! stays on its thread; only [`mailbox`]es, [`net::SocketParts`], [`CoreThread`] and [`Workers`] cross
 //! threads. The same API runs over three drivers, and the crates above never see which: the real ring or
 //! epoll ([`run`], [`Backend`]), and a simulated machine with a virtual clock, disk and network
-//! ([`sim::Simulation`]).
+//! (the crate `ringlog-reactor-sim`).
 //!
 //! ```
 //! use std::time::Duration;
@@ -27,7 +27,8 @@
 //! - `runtime` starts a core and runs its loop; `affinity` pins it; `executor` has its tasks; `shared` wakes
 //!   it from other threads.
 //! - `op` defines the operations and the memory they own; `core` has the table of operations in flight.
-//! - `driver::uring` and `driver::epoll` pass operations to the kernel; `sim` simulates them.
+//! - `driver::uring` and `driver::epoll` pass operations to the kernel. `driver::simulated` passes them to
+//!   a simulation, which runs its cores through the hidden module `simulated`.
 //! - `fs`, `net`, `timer`, `mailbox`, `notify` and `buffer` are for the other crates, and `marks` is for
 //!   their tests. `process`, `signal`, `stdio`, `units` and `command_line` (feature `clap`) are for the whole
 //!   process. `workers` runs long computations on other threads, and `names` looks up the addresses of hosts
@@ -68,7 +69,8 @@ mod process;
 mod runtime;
 mod shared;
 pub mod signal;
-pub mod sim;
+#[doc(hidden)]
+pub mod simulated;
 mod slab;
 pub mod small_file;
 pub mod stdio;
@@ -77,6 +79,7 @@ mod timer;
 pub mod units;
 mod workers;
 
+pub use crate::core::is_simulated;
 pub use activity::Activity;
 pub use attention::Attention;
 pub use backend::Backend;

@@ -3,12 +3,12 @@
 
 use crate::core;
 
-/// Counts a rare state, for [`Simulation::reached`](crate::sim::Simulation::reached). Tests use it to prove
-/// that they reach this state. Only for rarely executed code.
+/// Counts a rare state, for `Simulation::reached`. Tests use it to prove that they reach this state.
+/// Only for rarely executed code.
 pub fn reached(mark: &'static str) {
     core::try_with(|core| {
         if let Some(machine) = core.machine() {
-            machine.world().reach(mark);
+            machine.reach(mark);
         }
     });
 }
@@ -17,31 +17,27 @@ pub fn reached(mark: &'static str) {
 pub fn note(text: &str) {
     core::try_with(|core| {
         if let Some(machine) = core.machine() {
-            machine.world().remark(machine.host_name(), text);
+            machine.note(text);
         }
     });
 }
 
-/// The release of the software on this simulated machine, as its test has set it with
-/// [`Host::set_release`](crate::sim::Host::set_release). `None`: today's, as everywhere outside of a
-/// simulation.
+/// The release of the software on this simulated machine, as its test has set it with `Host::set_release`.
+/// `None`: today's, as everywhere outside of a simulation.
 pub fn release() -> Option<u8> {
     core::try_with(|core| core.machine().and_then(|machine| machine.release())).flatten()
 }
 
-/// The limit `real`, or `short` in a simulation whose test has called
-/// [`Simulation::shorten_limits`](crate::sim::Simulation::shorten_limits). For limits that take a test too
-/// long to reach.
+/// The limit `real`, or `short` in a simulation whose test has called `Simulation::shorten_limits`. For
+/// limits that take a test too long to reach.
 pub fn shortened<T>(real: T, short: T) -> T {
-    let is_short =
-        core::try_with(|core| core.machine().is_some_and(|machine| machine.world().has_short_limits()));
+    let is_short = core::try_with(|core| core.machine().is_some_and(|machine| machine.has_short_limits()));
     if is_short == Some(true) { short } else { real }
 }
 
-/// Whether this simulation has asked for the mutant `name`, by
-/// [`Simulation::set_mutant`](crate::sim::Simulation::set_mutant) or, for this machine,
-/// [`Host::set_mutant`](crate::sim::Host::set_mutant): a test that does not find it is too weak. On a real
-/// machine, the variable `RINGLOG_REAL_MUTANT` names it.
+/// Whether this simulation has asked for the mutant `name`, by `Simulation::set_mutant` or, for this machine,
+/// `Host::set_mutant`: a test that does not find it is too weak. On a real machine, the variable
+/// `RINGLOG_REAL_MUTANT` names it.
 #[cfg(feature = "mutants")]
 pub fn mutant(name: &'static str) -> bool {
     static REAL: std::sync::LazyLock<Option<String>> =

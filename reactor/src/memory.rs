@@ -8,7 +8,7 @@ use crate::core;
 /// have to wait, for a few milliseconds for each ten megabytes. Does nothing in a simulation, where many
 /// machines share the memory.
 pub fn give_back_freed() {
-    if !core::try_with(|core| core.machine().is_some()).unwrap_or(false) {
+    if !core::is_simulated() {
         trim();
     }
 }
@@ -16,7 +16,7 @@ pub fn give_back_freed() {
 /// Like [`give_back_freed`], on a thread of its own. A core waits only if it needs the allocator at that
 /// time.
 pub fn give_back_freed_aside() {
-    if !core::try_with(|core| core.machine().is_some()).unwrap_or(false) {
+    if !core::is_simulated() {
         // If no thread can start, the memory is returned the next time.
         let _ = thread::Builder::new().name("freed-memory".to_owned()).spawn(trim);
     }

@@ -18,8 +18,7 @@ type Found = Result<Vec<IpAddr>, (io::ErrorKind, String)>;
 /// The callers that wait for each name.
 static WAITING: Mutex<BTreeMap<String, Vec<flume::Sender<Found>>>> = Mutex::new(BTreeMap::new());
 
-/// Returns the addresses of a host. In a simulation, returns the addresses from
-/// [`SimNet::set_name`](crate::sim::SimNet::set_name).
+/// Returns the addresses of a host. In a simulation, returns the addresses from `SimNet::set_name`.
 ///
 /// # Errors If the name is not known, or no name server answers.
 #[boxed]

@@ -28,7 +28,8 @@ pub(crate) const MAX_SLICES: usize = 1024;
 
 /// An operation with its arguments and its results.
 #[derive(Debug)]
-pub(crate) enum Op {
+#[allow(missing_docs, reason = "each variant describes its fields")]
+pub enum Op {
     /// open(2)
     Open { path: CString, flags: i32, mode: u32, opened: Option<Descriptor> },
     /// Reads at most `len` bytes into the free capacity of `buf`.
@@ -78,7 +79,7 @@ impl Op {
     }
 
     /// The socket that the operation works on.
-    pub(crate) fn socket(&self) -> Option<RawFd> {
+    pub fn socket(&self) -> Option<RawFd> {
         match *self {
             Op::Connect { fd, .. }
             | Op::AcceptMany { fd }
@@ -122,10 +123,13 @@ impl std::fmt::Display for Kind {
 
 /// The metadata of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Metadata {
-    pub(crate) len: u64,
-    pub(crate) kind: Kind,
-    pub(crate) times: FileTimes,
+pub struct Metadata {
+    /// The length in bytes.
+    pub len: u64,
+    /// The file's type.
+    pub kind: Kind,
+    /// When the file was created and last written.
+    pub times: FileTimes,
 }
 
 /// When a file was created and last written, in milliseconds since the Unix epoch, by the machine's wall
@@ -140,7 +144,7 @@ pub struct FileTimes {
 
 /// Slices to write or send in order. A partial write removes the first bytes.
 #[derive(Debug, Default)]
-pub(crate) struct Gather {
+pub struct Gather {
     slices: Vec<Bytes>,
     /// The first slice that is not complete.
     first: usize,
@@ -169,7 +173,8 @@ impl Gather {
         self.first == self.slices.len()
     }
 
-    pub(crate) fn remaining(&self) -> &[Bytes] {
+    /// The bytes that are not written or sent yet.
+    pub fn remaining(&self) -> &[Bytes] {
         &self.slices[self.first..]
     }
 
@@ -187,20 +192,24 @@ impl Gather {
 
 /// One result of an operation with several results. Dropping it releases its resources.
 #[derive(Debug)]
-pub(crate) enum Item {
+pub enum Item {
+    /// An accepted connection.
     Socket(Descriptor),
+    /// Bytes from a socket.
     Received(RecvBuf),
 }
 
 /// One completion from the driver.
 #[derive(Debug)]
-pub(crate) struct Completion {
-    pub(crate) key: Key,
+pub struct Completion {
+    /// The operation.
+    pub key: Key,
     /// The kernel's result: a count, a descriptor, or a negative errno.
-    pub(crate) result: i32,
+    pub result: i32,
     /// The operation will have more completions.
-    pub(crate) more: bool,
-    pub(crate) item: Option<Item>,
+    pub more: bool,
+    /// One of the results of an operation with several results.
+    pub item: Option<Item>,
 }
 
 /// An operation that is in flight, or whose result was not read yet.

@@ -279,7 +279,7 @@ where
     M: FnOnce() -> F + Send + 'static,
     F: Future<Output = ()> + 'static,
 {
-    if crate::sim::is_active() {
+    if core::is_simulated() {
         let (ended, end) = flume::bounded(1);
         spawn(async move {
             make().await;

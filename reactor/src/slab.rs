@@ -6,7 +6,7 @@
 
 /// The key of a value: a slot, and the generation of its use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key {
+pub struct Key {
     index: u32,
     generation: u32,
 }

@@ -273,13 +273,13 @@ pub(crate) fn set_nodelay(fd: RawFd) -> io::Result<()> {
 
 /// When keep-alive probes are sent to a silent peer (tcp(7)).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct KeepAlive {
+pub struct KeepAlive {
     /// Time without data before the first probe, in seconds.
-    pub(crate) idle_s: c_int,
+    pub idle_s: c_int,
     /// Time between two probes, in seconds.
-    pub(crate) interval_s: c_int,
+    pub interval_s: c_int,
     /// The connection fails after this many probes without a response.
-    pub(crate) probes: c_int,
+    pub probes: c_int,
 }
 
 /// Enables keep-alive probes.

@@ -169,35 +169,3 @@ pub async fn timeout<F: Future>(duration: Duration, future: F) -> Result<F::Outp
     })
     .await
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::sim::Simulation;
-
-    const LIMIT: Duration = Duration::from_secs(10);
-
-    #[test]
-    fn a_watchdog_gives_each_future_the_whole_limit() {
-        Simulation::new(1).run(async {
-            let mut watchdog = Watchdog::new(LIMIT);
-            // The timer of the first future fires during the second one.
-            for seconds in [6, 9, 9] {
-                assert_eq!(watchdog.watch(sleep(Duration::from_secs(seconds))).await, Ok(()));
-            }
-            sleep(LIMIT * 5).await;
-            assert_eq!(watchdog.watch(sleep(Duration::from_secs(9))).await, Ok(()));
-        });
-    }
-
-    #[test]
-    fn a_watchdog_ends_the_future_that_takes_too_long() {
-        Simulation::new(1).run(async {
-            let mut watchdog = Watchdog::new(LIMIT);
-            assert_eq!(watchdog.watch(sleep(LIMIT / 2)).await, Ok(()));
-            assert_eq!(watchdog.watch(sleep(LIMIT * 2)).await, Err(Elapsed));
-            assert_eq!(watchdog.watch(std::future::ready(7)).await, Ok(7));
-            assert_eq!(watchdog.watch(std::future::pending::<()>()).await, Err(Elapsed));
-        });
-    }
-}

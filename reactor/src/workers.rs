@@ -54,7 +54,7 @@ impl Workers {
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
     {
-        if core::try_with(|core| core.machine().is_some()).unwrap_or(false) {
+        if core::is_simulated() {
             let result = work();
             sleep(Duration::from_micros(random_u64() % SIMULATED_MICROS)).await;
             return Ok(result);

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::{BatchBuilder, patch};
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 use ringlog_storage::{Branch, PartitionId, RemotePart};
 
 use crate::address::Address;

@@ -13,8 +13,8 @@ use ringlog_broker::config::{
 };
 use ringlog_broker::descriptors::{self, Share};
 use ringlog_broker::node::{self, StartSummary};
-use ringlog_reactor::sim::Host;
 use ringlog_reactor::{Notify, marks, timeout};
+use ringlog_reactor_sim::Host;
 use ringlog_storage::PartitionId;
 
 use crate::context::Context;
@@ -363,7 +363,7 @@ async fn first(one: impl Future<Output = ()>, other: impl Future<Output = ()>) {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::{SimDisk, Simulation};
+    use ringlog_reactor_sim::{SimDisk, Simulation};
 
     use super::*;
     use crate::context::SharedHistory;

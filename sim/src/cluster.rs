@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_client::UpgradeAction;
-use ringlog_reactor::sim::SimDisk;
 use ringlog_reactor::{Task, marks, now, sleep, spawn, timeout};
+use ringlog_reactor_sim::SimDisk;
 use ringlog_replication::levels;
 
 use crate::machines::Scenario;

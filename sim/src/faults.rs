@@ -5,8 +5,8 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlog_reactor::sim::{DiskFaults, Host, SimDisk};
 use ringlog_reactor::{Task, marks, sleep, spawn};
+use ringlog_reactor_sim::{DiskFaults, Host, SimDisk};
 
 use crate::machines::{FAULT_WITHIN, Scenario};
 use crate::plan::{Damage, DiskPlan, Plan};

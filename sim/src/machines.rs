@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_broker::config::{Begin, ClusterConfig, NodeAddress};
-use ringlog_reactor::sim::{Host, SimDisk, Simulation};
+use ringlog_reactor_sim::{Host, SimDisk, Simulation};
 
 use crate::broker::{Broker, PORT};
 use crate::context::{Context, SharedHistory};

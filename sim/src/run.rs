@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 
 use crate::check;
 use crate::cluster;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 
-use ringlog_reactor::sim::SimDisk;
 use ringlog_reactor::wall_clock_ms;
+use ringlog_reactor_sim::SimDisk;
 
 use crate::context::Context;
 use crate::history::{Event, Place, Remaining, SegmentGone};

@@ -6,8 +6,8 @@ use std::num::NonZeroU64;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlog_reactor::sim::{Bottleneck, DiskHang, Host};
 use ringlog_reactor::{Task, marks, sleep, spawn};
+use ringlog_reactor_sim::{Bottleneck, DiskHang, Host};
 
 use crate::machines::{FAULT_WITHIN, Scenario};
 use crate::plan::SicknessPlan;

@@ -19,8 +19,8 @@ pub async fn at_once<'a, T, F: Future>(items: &'a [T], begin: impl Fn(&'a T) -> 
 mod tests {
     use std::time::Duration;
 
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::{now, sleep};
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

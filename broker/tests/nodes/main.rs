@@ -50,8 +50,8 @@ use ringlog_protocol::messages::{
 };
 use ringlog_protocol::{Ack, Body, ErrorCode, Kind, encode, encode_with_payload};
 use ringlog_reactor::net::TcpStream;
-use ringlog_reactor::sim::{DiskFaults, SimDisk, Simulation};
 use ringlog_reactor::{mailbox, now, sleep, spawn, timeout};
+use ringlog_reactor_sim::{DiskFaults, SimDisk, Simulation};
 
 use crate::wire_client::{Received, WireClient};
 

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use ringlog_broker::node::run;
-use ringlog_reactor::sim::Host;
+use ringlog_reactor_sim::Host;
 
 use super::*;
 

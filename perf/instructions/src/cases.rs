@@ -18,7 +18,7 @@ use ringlog_protocol::batch::{
 };
 use ringlog_protocol::messages::{Delivery, Produced};
 use ringlog_protocol::{Ack, Kind, encode_into, encode_with_payload, split_frame};
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 use ringlog_storage::{
     CommitSeq, Partition, PartitionConfig, PartitionId, PartitionSpec, Store, StoreConfig, recover,
 };

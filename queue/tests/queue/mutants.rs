@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 
 use crate::walker::{Seen, walk};
 

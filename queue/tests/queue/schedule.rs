@@ -2,7 +2,7 @@
 
 use ringlog_queue::{Move, Progress, Schedule, Target, Waiting};
 use ringlog_reactor::random_u64;
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 
 fn below(end: u64) -> i64 {
     (random_u64() % end) as i64

@@ -6,14 +6,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::op::{Completion, Entry, Op};
-use crate::sim::{Machine, SimDriver};
 use crate::slab::{Key, Slab};
 
 mod epoll;
 mod scratch;
+pub(crate) mod simulated;
 pub(crate) mod uring;
 
 pub(crate) use epoll::Epoll;
+use simulated::{Operations, SimulatedDriver, SimulatedMachine};
 pub(crate) use uring::Uring;
 
 const SIMULATED: &str = "a simulated core is turned by its simulation";
@@ -22,11 +23,11 @@ const SIMULATED: &str = "a simulated core is turned by its simulation";
 pub(crate) enum Driver {
     Uring(Box<Uring>),
     Epoll(Box<Epoll>),
-    Sim(SimDriver),
+    Sim(Box<dyn SimulatedDriver>),
 }
 
 impl Driver {
-    pub(crate) fn machine(&self) -> Option<Rc<Machine>> {
+    pub(crate) fn machine(&self) -> Option<Rc<dyn SimulatedMachine>> {
         match self {
             Driver::Uring(_) | Driver::Epoll(_) => None,
             Driver::Sim(sim) => Some(sim.machine()),
@@ -129,7 +130,7 @@ impl Driver {
         match self {
             Driver::Uring(uring) => uring.next_completion(ops),
             Driver::Epoll(epoll) => epoll.next_completion(ops),
-            Driver::Sim(sim) => sim.next_completion(ops),
+            Driver::Sim(sim) => sim.next_completion(Operations(ops)),
         }
     }
 
@@ -138,7 +139,7 @@ impl Driver {
         match self {
             Driver::Uring(uring) => uring.begin_drain(),
             Driver::Epoll(_) => {}
-            Driver::Sim(sim) => sim.begin_drain(ops),
+            Driver::Sim(sim) => sim.begin_drain(Operations(ops)),
         }
     }
 

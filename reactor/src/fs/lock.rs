@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use crate::core;
-use crate::sim::Machine;
+use crate::driver::simulated::SimulatedMachine;
 use crate::sys;
 
 /// A file with an exclusive lock. The lock is released when this is dropped or the process ends.
@@ -17,7 +17,7 @@ pub struct LockedFile {
 
 enum Held {
     Kernel { _file: OwnedFd },
-    Simulated { machine: Rc<Machine>, path: PathBuf },
+    Simulated { machine: Rc<dyn SimulatedMachine>, path: PathBuf },
 }
 
 impl std::fmt::Debug for Held {
@@ -60,9 +60,8 @@ pub fn lock(path: impl AsRef<Path>) -> io::Result<Option<LockedFile>> {
 ///
 /// # Errors The errors of ioctl_iflags(2).
 pub fn overwrite_in_place(folder: impl AsRef<Path>) -> io::Result<()> {
-    let is_simulated = core::try_with(|core| core.machine().is_some()).unwrap_or(false);
     let folder = sys::c_path(folder.as_ref())?;
-    if is_simulated || sys::file_system_magic(&folder)? != sys::BTRFS {
+    if core::is_simulated() || sys::file_system_magic(&folder)? != sys::BTRFS {
         return Ok(());
     }
     sys::disable_copy_on_write(&sys::open(&folder, libc::O_RDONLY | libc::O_DIRECTORY, 0)?)

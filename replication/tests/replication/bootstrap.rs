@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringlog_reactor::random_u64;
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 use ringlog_replication::quorum::bootstrap::{
     Bootstrap, BootstrapAction, BootstrapError, Founding, Handshake,
 };

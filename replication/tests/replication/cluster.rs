@@ -8,7 +8,7 @@ use std::fs::OpenOptions;
 use std::io::Write;
 
 use ringlog_reactor::random_u64;
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 use ringlog_replication::cluster::codec::{decode, encode};
 use ringlog_replication::cluster::command::{Change, Command, Refusal};
 use ringlog_replication::cluster::placement::{Move, Usage, balance, empty, place};

@@ -4,7 +4,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 
 use crate::explorer::{Seen, walk};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ringlog_reactor::random_u64;
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::cluster::placement::{
     Disk, Move, Usage, Weight, balance, balanced, empty, order_by_racks, place, place_from, weigh,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 
 use crate::voters::world::{Summary, play};
 

@@ -4,37 +4,38 @@
 use crate::imports::{self, Edges};
 use crate::tree::Tree;
 
-/// Accepted circles. Files may leave this list, but no new ones may come. In the reactor, the real backend
-/// and the simulation know each other, because they share one API that chooses at run time.
-const ACCEPTED: &[&[&str]] = &[&[
-    "reactor/src/clock.rs",
-    "reactor/src/core.rs",
-    "reactor/src/descriptor.rs",
-    "reactor/src/driver/mod.rs",
-    "reactor/src/executor.rs",
-    "reactor/src/fs/file.rs",
-    "reactor/src/fs/folder.rs",
-    "reactor/src/fs/lock.rs",
-    "reactor/src/net.rs",
-    "reactor/src/op.rs",
-    "reactor/src/shared.rs",
-    "reactor/src/sim/describe.rs",
-    "reactor/src/sim/disk/content.rs",
-    "reactor/src/sim/disk/faults.rs",
-    "reactor/src/sim/disk/mod.rs",
-    "reactor/src/sim/disk/tree.rs",
-    "reactor/src/sim/driver.rs",
-    "reactor/src/sim/files.rs",
-    "reactor/src/sim/host.rs",
-    "reactor/src/sim/machine.rs",
-    "reactor/src/sim/net/links.rs",
-    "reactor/src/sim/net/mod.rs",
-    "reactor/src/sim/net/stream.rs",
-    "reactor/src/sim/process.rs",
-    "reactor/src/sim/world.rs",
-    "reactor/src/sys.rs",
-    "reactor/src/timer.rs",
-]];
+/// Accepted circles. Files may leave this list, but no new ones may come. In the reactor, a core and what
+/// runs on it know each other. In the simulation, so do the world and its parts.
+const ACCEPTED: &[&[&str]] = &[
+    &[
+        "reactor/src/clock.rs",
+        "reactor/src/core.rs",
+        "reactor/src/descriptor.rs",
+        "reactor/src/driver/mod.rs",
+        "reactor/src/driver/simulated.rs",
+        "reactor/src/executor.rs",
+        "reactor/src/fs/file.rs",
+        "reactor/src/fs/folder.rs",
+        "reactor/src/fs/lock.rs",
+        "reactor/src/op.rs",
+        "reactor/src/shared.rs",
+        "reactor/src/sys.rs",
+        "reactor/src/timer.rs",
+    ],
+    &[
+        "reactor/sim/src/describe.rs",
+        "reactor/sim/src/driver.rs",
+        "reactor/sim/src/files.rs",
+        "reactor/sim/src/host.rs",
+        "reactor/sim/src/machine.rs",
+        "reactor/sim/src/net/links.rs",
+        "reactor/sim/src/net/mod.rs",
+        "reactor/sim/src/net/stream.rs",
+        "reactor/sim/src/process.rs",
+        "reactor/sim/src/world.rs",
+    ],
+    &["reactor/sim/src/disk/faults.rs", "reactor/sim/src/disk/mod.rs", "reactor/sim/src/disk/tree.rs"],
+];
 
 /// Checks the imports between files.
 pub fn check(tree: &Tree) -> Vec<String> {

@@ -6,6 +6,9 @@ use crate::tree::Tree;
 /// These help tests and know no crate of the product, so every crate may use them.
 const FOR_TESTS: &[&str] = &["ringlog-credentials", "ringlog-depth", "ringlog-fuzz", "ringlog-processes"];
 
+/// The simulated machines. The tests of every crate may use them, but no library of the product.
+const SIMULATION: &str = "ringlog-reactor-sim";
+
 const BASE: &str = "ringlog-broker-base";
 const CLUSTER: &str = "ringlog-broker-cluster";
 const CONNECTION: &str = "ringlog-broker-native-connection";
@@ -34,6 +37,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("reactor/macros", "ringlog-macros", &[]),
     ("reactor/portable", "ringlog-portable", &["ringlog-macros"]),
     ("reactor", "ringlog-reactor", &["ringlog-portable"]),
+    ("reactor/sim", SIMULATION, &["ringlog-reactor"]),
     ("testing/reactor", "ringlog-reactor-tests", &["ringlog-portable", "ringlog-reactor"]),
     ("protocol", "ringlog-protocol", &[]),
     ("testing/protocol", "ringlog-protocol-tests", &["ringlog-protocol"]),
@@ -112,6 +116,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             "ringlog-storage",
             "ringlog-client",
             "ringlog",
+            SIMULATION,
         ],
     ),
     (
@@ -122,7 +127,14 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     (
         "perf/instructions",
         "ringlog-instructions",
-        &["ringlog-reactor", "ringlog-protocol", "ringlog-kafka", "ringlog-storage", "ringlog-client"],
+        &[
+            "ringlog-reactor",
+            "ringlog-protocol",
+            "ringlog-kafka",
+            "ringlog-storage",
+            "ringlog-client",
+            SIMULATION,
+        ],
     ),
     (
         "perf",
@@ -151,9 +163,11 @@ pub fn check(tree: &Tree) -> Vec<String> {
                 .push(format!("{path}: a crate without a row in the table of scripts/tidy/src/layers.rs"));
             continue;
         };
-        for dependency in workspace_dependencies(text) {
+        for (table, dependency) in workspace_dependencies(text) {
             let is_below = folder.starts_with("broker") && BELOW_THE_BROKER.contains(&dependency);
-            if !allowed.contains(&dependency) && !is_below && !FOR_TESTS.contains(&dependency) {
+            let is_for_tests =
+                FOR_TESTS.contains(&dependency) || (dependency == SIMULATION && table == "dev-dependencies");
+            if !allowed.contains(&dependency) && !is_below && !is_for_tests {
                 findings.push(format!("{path}: {package} must not use {dependency}"));
             }
         }
@@ -181,23 +195,25 @@ fn impure(tree: &Tree) -> Vec<String> {
         .collect()
 }
 
-/// The packages of this workspace in any dependency table of a manifest.
-fn workspace_dependencies(manifest: &str) -> Vec<&str> {
-    let mut inside = false;
+/// The packages of this workspace in any dependency table of a manifest, each after the name of its table.
+fn workspace_dependencies(manifest: &str) -> Vec<(&str, &str)> {
+    let mut inside = None;
     let mut found = Vec::new();
     for line in manifest.lines().map(str::trim) {
         if let Some(section) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
             let mut parts = section.rsplit('.');
             let last = parts.next().unwrap_or_default();
-            inside = last.ends_with("dependencies");
+            inside = last.ends_with("dependencies").then_some(last);
             // `[dependencies.ringlog-client]` has the name of the package in its heading.
-            if parts.next().is_some_and(|part| part.ends_with("dependencies")) && is_ours(last) {
-                found.push(last);
+            if let Some(table) = parts.next().filter(|part| part.ends_with("dependencies"))
+                && is_ours(last)
+            {
+                found.push((table, last));
             }
-        } else if inside {
+        } else if let Some(table) = inside {
             let name = line.split(['.', '=', ' ']).next().unwrap_or_default();
             if is_ours(name) {
-                found.push(name);
+                found.push((table, name));
             }
         }
     }
@@ -237,6 +253,13 @@ mod tests {
     fn a_development_dependency_counts() {
         let manifest = "[dev-dependencies]\nringlog = { path = \"../broker\" }\n";
         assert_eq!(check(&Tree::of(&[("client/Cargo.toml", manifest)])).len(), 1);
+    }
+
+    #[test]
+    fn only_tests_may_use_the_simulated_machines() {
+        let findings = |manifest| check(&Tree::of(&[("storage/Cargo.toml", manifest)])).len();
+        assert_eq!(findings("[dev-dependencies]\nringlog-reactor-sim.workspace = true\n"), 0);
+        assert_eq!(findings("[dependencies]\nringlog-reactor-sim.workspace = true\n"), 1);
     }
 
     #[test]

@@ -16,7 +16,8 @@ pub fn check(tree: &Tree) -> Vec<String> {
             continue;
         }
         let target = format!("path = \"../../{folder}/src/lib.rs\"");
-        if tree.text(&format!("testing/{folder}/Cargo.toml")).is_some_and(|tests| tests.contains(&target)) {
+        let top = folder.split_once('/').map_or(folder, |(top, _)| top);
+        if tree.text(&format!("testing/{top}/Cargo.toml")).is_some_and(|tests| tests.contains(&target)) {
             continue;
         }
         let sources = format!("{folder}/src/");

@@ -20,7 +20,7 @@ fn known_bugs_are_found() {
     ];
     for (mutant, test) in tests {
         let with_bug = || {
-            let simulation = ringlog_reactor::sim::Simulation::new(0);
+            let simulation = ringlog_reactor_sim::Simulation::new(0);
             simulation.set_mutant(Some(mutant));
             simulation.run(async { test() });
         };

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_broker::config::{Begin, ClusterConfig};
-use ringlog_reactor::sim::SimDisk;
 use ringlog_reactor::{marks, sleep, spawn};
+use ringlog_reactor_sim::SimDisk;
 
 use crate::broker::{Broker, Started};
 use crate::machines::Scenario;

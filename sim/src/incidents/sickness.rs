@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_client::{ClusterNode, Record};
-use ringlog_reactor::sim::{Bottleneck, DiskHang};
 use ringlog_reactor::{marks, sleep, timeout};
+use ringlog_reactor_sim::{Bottleneck, DiskHang};
 
 use crate::broker::DATA_DIR;
 use crate::machines::Scenario;

@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_client::{AdminError, Client, Producer, Record};
-use ringlog_reactor::sim::DiskFaults;
 use ringlog_reactor::{marks, now, sleep, spawn, timeout};
+use ringlog_reactor_sim::DiskFaults;
 
 use crate::broker::Started;
 use crate::machines::Scenario;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use ringlog_client::{
     AdminError, Client, ConsumeError, ErrorCode, OffsetInfo, OpenError, Position, TopicInfo,
 };
-use ringlog_reactor::sim::SimDisk;
 use ringlog_reactor::{Instant, now, timeout};
+use ringlog_reactor_sim::SimDisk;
 
 use super::admin::list;
 use super::consumer::failed;

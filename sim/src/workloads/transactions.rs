@@ -284,7 +284,7 @@ impl Open<'_> {
 #[cfg(test)]
 mod tests {
     use ringlog_reactor::now;
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
     use crate::broker::Started;

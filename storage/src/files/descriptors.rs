@@ -378,8 +378,8 @@ mod tests {
 
     use bytes::BytesMut;
     use ringlog_reactor::fs::Sync;
-    use ringlog_reactor::sim::{Host, SimDisk, Simulation};
     use ringlog_reactor::timeout;
+    use ringlog_reactor_sim::{Host, SimDisk, Simulation};
 
     use super::*;
 

@@ -301,7 +301,7 @@ pub(crate) fn absent_is_fine(done: std::io::Result<()>) -> std::io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

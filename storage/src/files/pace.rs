@@ -41,8 +41,8 @@ impl Pace {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::sleep;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

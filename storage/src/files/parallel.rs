@@ -60,8 +60,8 @@ mod tests {
     use std::io::{Error, ErrorKind};
     use std::time::Duration;
 
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::sleep;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
     use crate::error::SYNCING;

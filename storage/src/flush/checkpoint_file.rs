@@ -112,7 +112,7 @@ async fn read_copy(
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
     use crate::format::identity::JournalIdentity;

@@ -233,7 +233,7 @@ pub fn is_full(error: &io::Error) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::{DiskFaults, Simulation};
+    use ringlog_reactor_sim::{DiskFaults, Simulation};
 
     use super::*;
 

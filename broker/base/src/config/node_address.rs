@@ -109,7 +109,7 @@ impl fmt::Display for NodeAddress {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

@@ -379,8 +379,8 @@ impl Cores {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::spawn;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

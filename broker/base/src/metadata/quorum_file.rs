@@ -189,7 +189,7 @@ fn written(voters: &Voters) -> Vec<StoredVoter> {
 #[cfg(test)]
 mod tests {
     use ringlog_reactor::fs;
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

@@ -117,7 +117,7 @@ impl StartsFile {
 #[cfg(test)]
 mod tests {
     use ringlog_reactor::fs;
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

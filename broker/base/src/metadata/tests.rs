@@ -1,6 +1,6 @@
 //! Corrupt and random bytes in both files.
 
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 
 use super::cluster_file::{CLUSTER_FILE, ClusterFile};
 use super::copied_file::CopiedFile;

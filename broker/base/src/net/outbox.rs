@@ -324,7 +324,7 @@ mod tests {
     #[test]
     fn reserved_room_is_not_given_twice() {
         let outbox = Rc::new(Outbox::default());
-        ringlog_reactor::sim::Simulation::new(1).run(async {
+        ringlog_reactor_sim::Simulation::new(1).run(async {
             let first = outbox.reserve(OUTBOX_BYTES).await;
             assert!(outbox.is_full());
             let waiting = outbox.clone();

@@ -94,8 +94,8 @@ mod tests {
     use std::time::Duration;
 
     use bytes::Bytes;
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::{now, spawn};
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
     use crate::net::outbox::Outbox;

@@ -35,8 +35,8 @@ pub async fn send_all(outbox: &Outbox, stream: &Stream, connection: u64) {
 #[cfg(test)]
 mod tests {
     use ringlog_reactor::net::{Listener, TcpStream};
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::{now, timeout};
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
     use crate::limits::OUTBOX_BYTES;

@@ -54,8 +54,8 @@ impl Addresses {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::sleep;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

@@ -152,7 +152,7 @@ impl Audit {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

@@ -85,7 +85,7 @@ impl<K: Ord> Buckets<K> {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
     use ringlog_security::access::Name;
 
     use super::*;

@@ -60,7 +60,7 @@ impl Guesses {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

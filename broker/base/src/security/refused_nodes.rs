@@ -80,8 +80,8 @@ fn advice(node: u32, address: IpAddr) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::sleep;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
     use crate::limits::PEER_RETRY_AFTER;

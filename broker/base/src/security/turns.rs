@@ -89,8 +89,8 @@ impl Drop for Turn<'_> {
 mod tests {
     use std::time::Duration;
 
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::{sleep, spawn};
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

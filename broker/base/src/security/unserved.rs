@@ -50,8 +50,8 @@ pub fn short(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::sleep;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

@@ -133,7 +133,7 @@ impl CatchUp {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

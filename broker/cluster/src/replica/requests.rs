@@ -157,7 +157,7 @@ mod tests {
 
     use futures_util::future::join;
     use ringlog_broker_base::metadata::identity::OtherNode;
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
     use ringlog_replication::introduction::History;
     use ringlog_replication::levels;
     use ringlog_replication::quorum::voter::Voter;

@@ -351,7 +351,7 @@ mod tests {
     use ringlog_broker_base::config::{BrokerConfig, Mode, SecurityConfig};
     use ringlog_broker_base::security::node::NodeSecurity;
     use ringlog_reactor::fs;
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

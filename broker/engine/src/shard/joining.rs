@@ -56,7 +56,7 @@ mod tests {
     #[cfg(feature = "mutants")]
     #[test]
     fn a_late_answer_that_counts_is_found() {
-        let simulation = ringlog_reactor::sim::Simulation::new(1);
+        let simulation = ringlog_reactor_sim::Simulation::new(1);
         simulation.set_mutant(Some("late-answer-counts"));
         assert!(simulation.run(async { counts(|joining| joining.ended(PARTITION, 7)) }));
     }

@@ -65,8 +65,8 @@ impl Probation {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
     use ringlog_reactor::sleep;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

@@ -1,8 +1,8 @@
 //! Clients follow the leader of a partition, whatever happens to the last one.
 
 use ringlog_client::{Position, Producer, Record};
-use ringlog_reactor::sim::MAIN_IP;
 use ringlog_reactor::{Instant, Task};
+use ringlog_reactor_sim::MAIN_IP;
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use ringlog_broker::limits::LEVEL_RISES_AFTER_IN_TESTS;
 use ringlog_client::{AdminError, UpgradeAction, UpgradeInfo};
-use ringlog_reactor::sim::DiskFaults;
+use ringlog_reactor_sim::DiskFaults;
 use ringlog_replication::levels;
 
 use super::*;

@@ -59,8 +59,8 @@ use ringlog_protocol::messages::{
 };
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::net::TcpStream;
-use ringlog_reactor::sim::{Host, SimDisk, SimNet, Simulation};
 use ringlog_reactor::{now, random_u64, sleep, spawn, timeout};
+use ringlog_reactor_sim::{Host, SimDisk, SimNet, Simulation};
 use ringlog_replication::packet::{Hello, Packet, VERSION};
 use ringlog_replication::quorum::voter::Voter;
 

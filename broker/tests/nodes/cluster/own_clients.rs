@@ -1,7 +1,7 @@
 //! The client library goes on wherever Kafka's clients do.
 
 use ringlog_client::{Position, Producer, Record};
-use ringlog_reactor::sim::{DiskFaults, DiskHang};
+use ringlog_reactor_sim::{DiskFaults, DiskHang};
 
 use super::*;
 

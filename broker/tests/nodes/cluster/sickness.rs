@@ -1,7 +1,7 @@
 //! A node that sends heartbeats and cannot do its work steps aside, is named, and comes back by itself.
 
 use ringlog_client::Record;
-use ringlog_reactor::sim::{Bottleneck, DiskHang};
+use ringlog_reactor_sim::{Bottleneck, DiskHang};
 
 use super::followed::Writer;
 use super::*;

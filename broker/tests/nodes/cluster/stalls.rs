@@ -1,7 +1,7 @@
 //! Acknowledgements do not wait for a follower that has stalled.
 
-use ringlog_reactor::sim::DiskHang;
 use ringlog_reactor::{Instant, Random};
+use ringlog_reactor_sim::DiskHang;
 
 use super::*;
 

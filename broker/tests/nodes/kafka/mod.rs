@@ -36,8 +36,8 @@ use ringlog_kafka::{Code, StrBytes};
 use ringlog_protocol::batch::{BatchBuilder, Compression, ProducerStamp, split_batches};
 use ringlog_protocol::codec::compress;
 use ringlog_reactor::net::TcpStream;
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{now, sleep, spawn, timeout};
+use ringlog_reactor_sim::Simulation;
 
 #[cfg(feature = "mutants")]
 use super::assert_found;

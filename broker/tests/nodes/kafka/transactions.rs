@@ -11,7 +11,7 @@ use ringlog_kafka::messages::txn_offset_commit_request::{
 };
 use ringlog_kafka::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use ringlog_protocol::batch::{RecordIter, records_section};
-use ringlog_reactor::sim::DiskFaults;
+use ringlog_reactor_sim::DiskFaults;
 
 use super::groups::offset_query;
 use super::*;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
-use ringlog_reactor::sim::{SimDisk, Simulation};
+use ringlog_reactor_sim::{SimDisk, Simulation};
 
 use super::archive::{Packed, compat, unpack};
 use super::promises::Promises;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use ringlog_broker::config::BrokerConfig;
 use ringlog_client::{Client, ConnectionEvent, DeliveryError, Login, Record, Tls};
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{now, sleep};
+use ringlog_reactor_sim::Simulation;
 use ringlog_security::access::Operation::Write;
 use ringlog_security::access::Rate;
 

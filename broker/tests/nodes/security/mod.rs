@@ -30,8 +30,8 @@ use ringlog_credentials::Authority;
 use ringlog_kafka::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{Authenticate, Authenticated, Hello};
-use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{fs, timeout};
+use ringlog_reactor_sim::{SimDisk, Simulation};
 use ringlog_security::access::{Operation, Resource, ResourceKind, Rule};
 
 use super::kafka::{ADDRESS, KafkaClient};

@@ -14,8 +14,8 @@ use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_protocol::messages::Hello;
 use ringlog_protocol::{ErrorCode, Kind, try_encode};
 use ringlog_reactor::net::TcpStream;
-use ringlog_reactor::sim::SimDisk;
 use ringlog_reactor::{now, sleep, spawn, timeout};
+use ringlog_reactor_sim::SimDisk;
 use serde_json::{Value, json};
 
 use super::listeners::{at, refusal, start};

@@ -115,7 +115,7 @@ where
             tokio::start(&tasks, Arc::clone(&timers), main(RuntimeKind::Tokio))?
         }
         #[cfg(all(target_os = "linux", not(ringlog_portable)))]
-        Driver::Thread if reactor::is_active() || place.dialer.is_some() => {
+        Driver::Thread if reactor::is_simulated() || place.dialer.is_some() => {
             reactor::start(Arc::clone(&timers), main(RuntimeKind::Reactor))
         }
         #[cfg(all(target_os = "linux", not(ringlog_portable)))]

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+pub(super) use ringlog_reactor::is_simulated;
 use ringlog_reactor::net::TcpStream;
-pub(super) use ringlog_reactor::sim::is_active;
 use ringlog_reactor::{now, spawn, timeout};
 
 use super::timers::{NextCheck, Timers};

@@ -115,7 +115,7 @@ impl Drop for Sleep {
 mod tests {
     use std::time::Duration;
 
-    use crate::platform::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

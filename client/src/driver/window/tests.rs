@@ -250,7 +250,7 @@ fn whatever_is_refused_or_lost_the_log_has_each_batch_once_and_in_order() {
 #[cfg(feature = "mutants")]
 #[test]
 fn wrong_orders_and_doubled_batches_are_found() {
-    use crate::platform::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
     use std::panic::catch_unwind;
     let mutants = ["lost-batch-not-in-doubt", "doubtful-renumbered"];
     for mutant in mutants {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
-use ringlog_reactor::sim::{DiskFaults, SimDisk, Simulation};
 use ringlog_reactor::{aligned, now};
+use ringlog_reactor_sim::{DiskFaults, SimDisk, Simulation};
 
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{CoreConfig, DIRECT_ALIGN, aligned, run, spawn, timeout, yield_now};
+use ringlog_reactor_sim::Simulation;
 use tempfile::TempDir;
 
 /// The folder of one test.

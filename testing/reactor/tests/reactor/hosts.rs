@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
 use ringlog_reactor::net::{Listener, TcpStream};
-use ringlog_reactor::sim::{Host, SimDisk, Simulation};
 use ringlog_reactor::{marks, now, sleep, spawn, wall_clock_ms, yield_now};
+use ringlog_reactor_sim::{Host, SimDisk, Simulation};
 
 const SERVER: [u8; 4] = [10, 0, 0, 1];
 const CLIENT: [u8; 4] = [10, 0, 0, 2];

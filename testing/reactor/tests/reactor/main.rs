@@ -10,4 +10,5 @@ mod sickness;
 mod simulation;
 mod sockets;
 mod swarm;
+mod timers;
 mod workers;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_reactor::net::{Listener, TcpStream};
-use ringlog_reactor::sim::{Host, MAIN_IP, SimDisk, SimNet, Simulation};
 use ringlog_reactor::{now, sleep, spawn, timeout};
+use ringlog_reactor_sim::{Host, MAIN_IP, SimDisk, SimNet, Simulation};
 
 const SERVER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
 const SECOND: Duration = Duration::from_secs(1);

@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
 use ringlog_reactor::net::{Listener, TcpStream};
-use ringlog_reactor::sim::{Bottleneck, DiskHang, Host, MAIN_IP, SimDisk, SimNet, Simulation};
 use ringlog_reactor::{now, sleep, spawn};
+use ringlog_reactor_sim::{Bottleneck, DiskHang, Host, MAIN_IP, SimDisk, SimNet, Simulation};
 
 const SERVER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)), 7171);
 const SECOND: Duration = Duration::from_secs(1);

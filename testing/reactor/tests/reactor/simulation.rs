@@ -10,10 +10,10 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
 use ringlog_reactor::net::{Listener, TcpStream};
-use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{
     CoreConfig, launch, mailbox, now, random_u64, sleep, spawn, timeout, wall_clock_ms, yield_now,
 };
+use ringlog_reactor_sim::{SimDisk, Simulation};
 
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;

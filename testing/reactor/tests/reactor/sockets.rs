@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ringlog_reactor::net::{Listener, RecvBuf, TcpStream};
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{CoreConfig, aligned, launch, mailbox, run, sleep, spawn, timeout, yield_now};
+use ringlog_reactor_sim::Simulation;
 
 fn on_ring<F: Future>(main: F) -> F::Output {
     run(CoreConfig::default(), main).expect("this machine has io_uring")

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringlog_reactor::fs::{self, File, OpenOptions, Sync};
 use ringlog_reactor::net::{Listener, TcpStream};
-use ringlog_reactor::sim::{DiskFaults, Host, SimDisk, SimNet, Simulation};
 use ringlog_reactor::{marks, random_u64, sleep, spawn, timeout, wall_clock_ms};
+use ringlog_reactor_sim::{DiskFaults, Host, SimDisk, SimNet, Simulation};
 
 const SERVER: [u8; 4] = [10, 0, 0, 1];
 const CLIENTS: [[u8; 4]; 2] = [[10, 0, 0, 2], [10, 0, 0, 3]];

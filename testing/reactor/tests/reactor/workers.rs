@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{CoreConfig, Workers, now, run, sleep, spawn};
+use ringlog_reactor_sim::Simulation;
 
 #[test]
 fn a_core_continues_while_a_worker_works() {

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use crate::common::folders::{crashed, frame_of, id, rolled, segments, written_directly};
 use crate::common::{Broker, Model, find_in, flip, on_ring};
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 use ringlog_storage::check::{CheckReport, Finding, Known, Weight, check};
 use ringlog_storage::format::envelope::ENVELOPE_BYTES;
 use ringlog_storage::format::index::Index;

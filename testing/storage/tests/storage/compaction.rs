@@ -11,8 +11,8 @@ use bytes::Bytes;
 use ringlog_protocol::batch::{
     BatchBuilder, BatchHeader, Marker, ProducerStamp, RecordIter, records_section,
 };
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{Notify, sleep, wall_clock_ms};
+use ringlog_reactor_sim::Simulation;
 use ringlog_storage::{AppendError, CompactionRules, Partition, PartitionConfig};
 
 use crate::common::lives::{Rng, first, make_data_folder, sim_broker, start};

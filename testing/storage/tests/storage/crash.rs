@@ -10,8 +10,8 @@ use crate::common::lives::{
     run_lives, settle, sim_broker, start,
 };
 use crate::common::{Broker, append_with_room, batch, patched, read_all, spec, tiny, wait_for};
-use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{fs, sleep, spawn, timeout};
+use ringlog_reactor_sim::{SimDisk, Simulation};
 use ringlog_storage::{AppendError, Appended, Health, Partition, Store};
 
 /// Four seeds, twenty at full depth, or those of `RINGLOG_SEEDS=from..to` for a longer search.

@@ -773,7 +773,7 @@ fn a_file_instead_of_a_partitions_folder_affects_only_that_partition() {
 
 #[test]
 fn a_read_error_that_occurs_once_is_no_damage() {
-    use ringlog_reactor::sim::{SimDisk, Simulation};
+    use ringlog_reactor_sim::{SimDisk, Simulation};
     let disk = SimDisk::new(1);
     let mut broker = Broker::new(std::path::Path::new("/data"), 2);
     let mut model = Model::default();

@@ -9,8 +9,8 @@ use std::time::Duration;
 use crate::common::{Broker, Started, batch, flip, on_ring, owned, patched, read_all, wait_for};
 use bytes::{Bytes, BytesMut};
 use ringlog_protocol::batch::{BatchError, BatchHeader, ProducerStamp, crc_of, restamp};
-use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{fs, timeout};
+use ringlog_reactor_sim::{SimDisk, Simulation};
 use ringlog_storage::format::envelope::ENVELOPE_BYTES;
 use ringlog_storage::{
     AppendError, Appended, Branch, CutError, EpochStart, Partition, ReadError, RemotePart, Role, StaleEpoch,

@@ -6,8 +6,8 @@ use std::time::Duration;
 use crate::common::{
     Broker, Model, append_with_room, batch, check_partition, in_memory, on_ring, read_all, spec, wait_for,
 };
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{fs, now, sleep};
+use ringlog_reactor_sim::Simulation;
 use ringlog_storage::format::checkpoint::Checkpoint;
 use ringlog_storage::{Health, ReadError};
 

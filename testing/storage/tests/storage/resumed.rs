@@ -1,7 +1,7 @@
 //! A start on a full disk goes on with the old journals.
 
 use ringlog_reactor::fs;
-use ringlog_reactor::sim::{DiskFaults, Simulation};
+use ringlog_reactor_sim::{DiskFaults, Simulation};
 use ringlog_storage::{Health, StoreConfig, Way, recover_in};
 
 use crate::common::resumed::{after_a_torn_tail, lives};

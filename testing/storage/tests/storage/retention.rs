@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::common::{Broker, Started, append_with_room, spec, wait_for};
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchBuilder;
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{fs, sleep, wall_clock_ms};
+use ringlog_reactor_sim::Simulation;
 use ringlog_storage::{PartitionConfig, ReadError};
 
 const HOUR_MS: u64 = 60 * 60 * 1000;

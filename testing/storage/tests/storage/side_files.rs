@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use ringlog_reactor::fs;
-use ringlog_reactor::sim::{DiskFaults, Simulation};
+use ringlog_reactor_sim::{DiskFaults, Simulation};
 use ringlog_storage::{CutError, remove_topic};
 
 use crate::common::side_files::{CUT_AT, batches_in, cut_and_crash, files, follow, make_topic, replicated};

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{fs, sleep};
+use ringlog_reactor_sim::{SimDisk, Simulation};
 
 use crate::common::side_files::{follow, make_topic, replicated};
 use crate::common::watermarks::{STORED_WITHIN, lives};

@@ -643,7 +643,7 @@ fn last_epoch() -> i16 {
 
 #[cfg(test)]
 mod tests {
-    use ringlog_reactor::sim::Simulation;
+    use ringlog_reactor_sim::Simulation;
 
     use super::*;
 

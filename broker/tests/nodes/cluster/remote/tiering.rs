@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use ringlog_client::ChangeCluster as Change;
-use ringlog_reactor::sim::DiskHang;
 use ringlog_reactor::wall_clock_ms;
+use ringlog_reactor_sim::DiskHang;
 use ringlog_storage::limits::MAX_COLD_READS;
 
 use super::*;

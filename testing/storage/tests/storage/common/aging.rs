@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use ringlog_protocol::batch::BatchBuilder;
-use ringlog_reactor::sim::{Host, SimDisk, Simulation};
 use ringlog_reactor::{fs, sleep, wall_clock_ms};
+use ringlog_reactor_sim::{Host, SimDisk, Simulation};
 use ringlog_storage::PartitionConfig;
 
 use super::{Broker, Started, append_with_room, spec, wait_for};

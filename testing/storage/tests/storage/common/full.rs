@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
-use ringlog_reactor::sim::{DiskFaults, Simulation};
 use ringlog_reactor::{fs, sleep, spawn, timeout};
+use ringlog_reactor_sim::{DiskFaults, Simulation};
 use ringlog_storage::{Appended, Health, Partition, PartitionConfig, Store};
 
 use super::lives::Rng;

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
-use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{Notify, fs, now, sleep, spawn, timeout};
+use ringlog_reactor_sim::{SimDisk, Simulation};
 use ringlog_storage::{AppendError, Appended, EpochStart, Partition, PartitionId, Store, StoreStats};
 
 use super::{Broker, Started, append_owned, batch, in_memory, owned, patched, read_all, spec};

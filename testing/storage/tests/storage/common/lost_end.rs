@@ -6,7 +6,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use ringlog_reactor::fs;
-use ringlog_reactor::sim::{SimDisk, Simulation};
+use ringlog_reactor_sim::{SimDisk, Simulation};
 use ringlog_storage::AppendError;
 
 use super::folders::id;

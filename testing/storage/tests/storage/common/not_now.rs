@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use ringlog_reactor::fs;
-use ringlog_reactor::sim::{SimDisk, Simulation};
+use ringlog_reactor_sim::{SimDisk, Simulation};
 use ringlog_storage::{PartitionId, RecoverySummary, StoreConfig, prepare_generation, recover};
 
 use super::{Broker, Model, Started};

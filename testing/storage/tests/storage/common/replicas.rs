@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::BatchHeader;
-use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{Notify, fs, sleep, spawn};
+use ringlog_reactor_sim::{SimDisk, Simulation};
 use ringlog_storage::{AppendError, Partition, PartitionId, PartitionSpec, Store};
 
 use super::lives::{Rng, check_epochs, first, sim_broker, start};

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ringlog_reactor::sim::{DiskFaults, SimDisk, Simulation};
 use ringlog_reactor::{random_u64, sleep, spawn, timeout};
+use ringlog_reactor_sim::{DiskFaults, SimDisk, Simulation};
 use ringlog_storage::{
     Partition, PreviousGeneration, Store, StoreConfig, Way, prepare_generation, recover_in, remove_generation,
 };

@@ -34,7 +34,7 @@ pub enum Rot {
 
 impl Run {
     /// Damages the files, and then starts twice.
-    pub fn rot(&mut self, rot: Rot, prepare: impl Fn(&ringlog_reactor::sim::Simulation)) {
+    pub fn rot(&mut self, rot: Rot, prepare: impl Fn(&ringlog_reactor_sim::Simulation)) {
         match rot {
             Rot::Frame => self.rot_frame(),
             Rot::Segment => self.rot_segment(),

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_protocol::batch::{BatchBuilder, BatchHeader};
-use ringlog_reactor::sim::{SimDisk, Simulation};
 use ringlog_reactor::{sleep, timeout};
+use ringlog_reactor_sim::{SimDisk, Simulation};
 use ringlog_storage::format::envelope::ENVELOPE_BYTES;
 use ringlog_storage::limits::BLOCK_BYTES;
 use ringlog_storage::limits::FRAME_OVERHEAD;

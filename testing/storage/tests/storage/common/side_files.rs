@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use ringlog_reactor::fs;
-use ringlog_reactor::sim::Simulation;
+use ringlog_reactor_sim::Simulation;
 use ringlog_storage::format::side_file::{SideFileReader, SideItem};
 use ringlog_storage::{Partition, SIDE_FILES, Store};
 

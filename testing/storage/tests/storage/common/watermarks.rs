@@ -3,8 +3,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use ringlog_reactor::sim::Simulation;
 use ringlog_reactor::{random_u64, sleep};
+use ringlog_reactor_sim::Simulation;
 use ringlog_storage::{Partition, Store, TopicAck};
 
 use super::side_files::{follow, make_topic, replicated};

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use ringlog_reactor::Random;
+
 use super::Errno;
 use super::content::PAGE;
-use crate::clock::Random;
 
 /// How often a disk fails, and how ([`SimDisk::set_faults`](super::SimDisk::set_faults)). Each number except
 /// the last two means "about once in this many operations". 0 means never, and the default is a disk without

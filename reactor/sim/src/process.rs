@@ -7,19 +7,13 @@ use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
-use async_task::Runnable;
+use ringlog_reactor::simulated::{ReadyTask, SimulatedCore, panic_message};
 
 use super::driver::SimDriver;
 use super::host::ProcessId;
 use super::machine::Machine;
-use crate::core::{self, Core};
-use crate::driver::Driver;
-use crate::executor::panic_message;
-use crate::shared::{MainWaker, Shared};
-use crate::slab::Key;
 
 type Main = Pin<Box<dyn Future<Output = ()>>>;
 
@@ -46,11 +40,10 @@ impl fmt::Display for End {
 /// A process of a simulated machine.
 pub(super) struct Process {
     id: ProcessId,
-    core: Rc<Core>,
+    core: SimulatedCore,
+    machine: Rc<Machine>,
     /// `None` for the process whose main future is polled by the simulation's caller.
     main: RefCell<Option<Main>>,
-    woken: Arc<MainWaker>,
-    waker: Waker,
     /// How many more polls the process may have, and how it ends after them.
     budget: RefCell<Option<(u64, End)>>,
     /// One of its tasks runs now, so the process cannot be removed.
@@ -65,14 +58,11 @@ impl Process {
         id: ProcessId,
         main: Option<impl Future<Output = ()> + 'static>,
     ) -> Process {
-        let core = Core::new(Arc::new(Shared::new(None)), Driver::Sim(SimDriver::new(machine)));
-        let woken = Arc::new(MainWaker::new(Arc::clone(core.shared())));
         Process {
             id,
-            core: Rc::new(core),
+            core: SimulatedCore::new(Box::new(SimDriver::new(Rc::clone(&machine)))),
+            machine,
             main: RefCell::new(main.map(|main| Box::pin(main) as Main)),
-            waker: Waker::from(Arc::clone(&woken)),
-            woken,
             budget: RefCell::default(),
             is_polled: Cell::new(false),
             doomed: RefCell::default(),
@@ -83,33 +73,18 @@ impl Process {
         self.id
     }
 
-    pub(super) fn core(&self) -> &Rc<Core> {
+    pub(super) fn core(&self) -> &SimulatedCore {
         &self.core
     }
 
-    /// How many of the process's tasks can run, including the main future.
-    pub(super) fn ready(&self) -> usize {
-        self.core.executor().accept(self.core.shared());
-        self.core.executor().ready() + usize::from(self.woken.is_woken())
-    }
-
-    /// Takes a ready task out of the queue; `None` is the main future.
-    pub(super) fn pick(&self, choice: usize) -> Option<Runnable> {
-        let picked = self.core.executor().pick(choice);
-        if picked.is_none() {
-            self.woken.take();
-        }
-        picked
-    }
-
     /// Runs one task. If the process ends with it, returns how.
-    pub(super) fn poll(&self, task: Option<Runnable>) -> Option<End> {
+    pub(super) fn poll(&self, task: Option<ReadyTask>) -> Option<End> {
         if let Some(end) = self.spend() {
-            core::visit(&self.core, || drop(task));
+            self.core.visit(|| drop(task));
             return Some(end);
         }
         self.is_polled.set(true);
-        let polled = core::visit(&self.core, || {
+        let polled = self.core.visit(|| {
             catch_unwind(AssertUnwindSafe(|| match task {
                 Some(task) => {
                     task.run();
@@ -134,7 +109,7 @@ impl Process {
     }
 
     pub(super) fn context(&self) -> Context<'_> {
-        Context::from_waker(&self.waker)
+        Context::from_waker(self.core.main_waker())
     }
 
     /// Counts one poll. If no poll is left, returns how the process ends.
@@ -164,38 +139,17 @@ impl Process {
     /// Fires timers, closes dropped descriptors, and completes cancelled operations.
     pub(super) fn settle(&self, now: u64, paused: bool) {
         let due = !paused && self.next_deadline().is_some_and(|deadline| deadline <= now);
-        if !due && !self.core.is_unsettled() {
-            return;
-        }
-        core::visit(&self.core, || {
-            if due {
-                self.core.fire_timers();
-            }
-            self.core.close_dropped();
-            self.core.complete();
-        });
+        self.core.settle(due);
     }
 
     /// The virtual time of its next timer.
     pub(super) fn next_deadline(&self) -> Option<u64> {
-        let deadline = self.core.next_deadline()?.as_nanos();
-        self.core.machine().map(|machine| machine.true_time_of(deadline))
-    }
-
-    /// The time of an operation has come.
-    pub(super) fn complete(&self, key: Key) {
-        core::visit(&self.core, || {
-            self.core.driver().borrow_mut().due(key);
-            self.core.complete();
-        });
+        self.core.next_deadline().map(|deadline| self.machine.true_time_of(deadline))
     }
 
     /// Drops everything. Call it only when the host no longer refers to the process.
     pub(super) fn tear_down(&self) {
-        core::visit(&self.core, || {
-            let main = self.main.take();
-            drop(main);
-            self.core.end();
-        });
+        self.core.visit(|| drop(self.main.take()));
+        self.core.end();
     }
 }

@@ -9,15 +9,16 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::task::Waker;
 
+use ringlog_reactor::Random;
+use ringlog_reactor::fs::{DirEntry, FileTimes, Kind};
+use ringlog_reactor::simulated::Metadata;
+
 use super::Errno;
 use super::content::Content;
 use super::faults::Faults;
-use crate::clock::Random;
-use crate::fs::DirEntry;
-use crate::op::{FileTimes, Kind, Metadata};
 
 /// The number of a file or folder.
-pub(in super::super) type Inode = u64;
+pub(crate) type Inode = u64;
 
 const ROOT: Inode = 1;
 
@@ -48,7 +49,7 @@ impl Change {
 }
 
 #[derive(Clone)]
-pub(in super::super) struct Disk {
+pub(crate) struct Disk {
     pub(super) random: Random,
     pub(super) nodes: BTreeMap<Inode, Node>,
     last_inode: Inode,
@@ -58,7 +59,7 @@ pub(in super::super) struct Disk {
     pub(super) waiting: Vec<Waker>,
     pub(super) faults: Faults,
     /// The wall clock of the machine that uses the disk, at its last operation.
-    pub(in super::super) now_ms: i64,
+    pub(crate) now_ms: i64,
     /// The length of all files that have a path.
     pub(super) used_bytes: u64,
     /// What all reads have returned.
@@ -139,7 +140,7 @@ impl Disk {
         Ok((at, name.to_owned()))
     }
 
-    pub(in super::super) fn find(&self, path: &Path) -> Result<Inode, Errno> {
+    pub(crate) fn find(&self, path: &Path) -> Result<Inode, Errno> {
         match self.parent(path) {
             Ok((folder, name)) => self.folder(folder)?.now.get(&name).copied().ok_or(libc::ENOENT),
             // This is the root, which has no parent.
@@ -163,7 +164,7 @@ impl Disk {
     }
 
     /// The path of `inode`.
-    pub(in super::super) fn path_of(&self, inode: Inode) -> Option<PathBuf> {
+    pub(crate) fn path_of(&self, inode: Inode) -> Option<PathBuf> {
         let mut found = None;
         self.walk(&mut |path, at, _| {
             if at == inode {
@@ -231,7 +232,7 @@ impl Disk {
         Ok(inode)
     }
 
-    pub(in super::super) fn open(&mut self, path: &Path, flags: i32) -> Result<Inode, Errno> {
+    pub(crate) fn open(&mut self, path: &Path, flags: i32) -> Result<Inode, Errno> {
         self.check_allowed(path, flags & libc::O_ACCMODE != libc::O_RDONLY)?;
         let inode = match self.find(path) {
             Ok(_) if flags & libc::O_EXCL != 0 => return Err(libc::EEXIST),
@@ -252,7 +253,7 @@ impl Disk {
         Ok(inode)
     }
 
-    pub(in super::super) fn make_folder(&mut self, path: &Path) -> Result<(), Errno> {
+    pub(crate) fn make_folder(&mut self, path: &Path) -> Result<(), Errno> {
         match self.find(path) {
             Ok(_) => Err(libc::EEXIST),
             Err(_) => {
@@ -262,7 +263,7 @@ impl Disk {
         }
     }
 
-    pub(in super::super) fn remove(&mut self, path: &Path, want_folder: bool) -> Result<(), Errno> {
+    pub(crate) fn remove(&mut self, path: &Path, want_folder: bool) -> Result<(), Errno> {
         let inode = self.find(path)?;
         match (self.folder(inode), want_folder) {
             (Ok(folder), true) if !folder.now.is_empty() => return Err(libc::ENOTEMPTY),
@@ -289,7 +290,7 @@ impl Disk {
         self.used_bytes = self.files().iter().map(|(_, _, len)| len).sum();
     }
 
-    pub(in super::super) fn rename(&mut self, from: &Path, to: &Path) -> Result<(), Errno> {
+    pub(crate) fn rename(&mut self, from: &Path, to: &Path) -> Result<(), Errno> {
         let inode = self.find(from)?;
         let (to_folder, to_name) = self.parent(to)?;
         if let Ok(replaced) = self.find(to) {
@@ -309,7 +310,7 @@ impl Disk {
         Ok(())
     }
 
-    pub(in super::super) fn stat(&self, inode: Inode) -> Result<Metadata, Errno> {
+    pub(crate) fn stat(&self, inode: Inode) -> Result<Metadata, Errno> {
         match self.nodes.get(&inode) {
             Some(Node::File(content)) => {
                 Ok(Metadata { len: content.len(), kind: Kind::File, times: content.times })
@@ -321,7 +322,7 @@ impl Disk {
         }
     }
 
-    pub(in super::super) fn list(&self, path: &Path) -> Result<Vec<DirEntry>, Errno> {
+    pub(crate) fn list(&self, path: &Path) -> Result<Vec<DirEntry>, Errno> {
         self.check_allowed(path, false)?;
         let folder = self.folder(self.find(path)?)?;
         let entries = folder.now.iter().map(|(name, inode)| {

@@ -6,12 +6,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use bytes::Bytes;
+use ringlog_reactor::DIRECT_ALIGN;
+use ringlog_reactor::simulated::{Gather, Op, SimulatedMachine};
 
 use super::disk::{Errno, PAGE};
 use super::machine::{Machine, OpenFile};
 use super::sickness::DiskUse;
-use crate::buffer::DIRECT_ALIGN;
-use crate::op::{Gather, Op};
 
 fn path(path: &CStr) -> &Path {
     Path::new(OsStr::from_bytes(path.to_bytes()))

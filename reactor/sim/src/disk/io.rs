@@ -5,11 +5,12 @@
 //! one. Tested by `a_synced_write_is_durable_whatever_else_goes_wrong` and
 //! `syncs_fail_now_and_then_and_save_nothing`.
 
-use super::super::machine::OpenFile;
+use ringlog_reactor::fs::Space;
+
 use super::Errno;
 use super::content::{Content, PAGE, SECTOR};
 use super::tree::{Disk, Inode, Node};
-use crate::fs::Space;
+use crate::machine::OpenFile;
 
 /// A write and its target.
 #[derive(Clone, Copy)]
@@ -21,7 +22,7 @@ struct Write<'a> {
 }
 
 impl Disk {
-    pub(in super::super) fn space(&self) -> Space {
+    pub(crate) fn space(&self) -> Space {
         let full = if self.faults.full { Some(0) } else { None };
         let total_bytes = self.faults.total_bytes;
         let free_bytes = full.or_else(|| self.room()).unwrap_or(total_bytes / 2);
@@ -57,7 +58,7 @@ impl Disk {
         Ok(result)
     }
 
-    pub(in super::super) fn read(&mut self, at: OpenFile, offset: u64, len: usize) -> Result<Vec<u8>, Errno> {
+    pub(crate) fn read(&mut self, at: OpenFile, offset: u64, len: usize) -> Result<Vec<u8>, Errno> {
         if let Some(errno) = self.faults.read_error() {
             return Err(errno);
         }
@@ -72,7 +73,7 @@ impl Disk {
     }
 
     /// Writes a prefix of `bytes`, usually all of them, and returns its length. With `sync`, it is durable.
-    pub(in super::super) fn write(
+    pub(crate) fn write(
         &mut self,
         file: OpenFile,
         offset: u64,
@@ -153,7 +154,7 @@ impl Disk {
         files[self.faults.draw(files.len() as u64) as usize].1
     }
 
-    pub(in super::super) fn allocate(&mut self, inode: Inode, offset: u64, len: u64) -> Result<(), Errno> {
+    pub(crate) fn allocate(&mut self, inode: Inode, offset: u64, len: u64) -> Result<(), Errno> {
         let end = offset + len;
         let now = self.file(inode)?.len();
         if end <= now {
@@ -165,11 +166,11 @@ impl Disk {
         self.change_file(inode, |content| content.set_len(end))
     }
 
-    pub(in super::super) fn truncate(&mut self, inode: Inode, len: u64) -> Result<(), Errno> {
+    pub(crate) fn truncate(&mut self, inode: Inode, len: u64) -> Result<(), Errno> {
         self.change_file(inode, |content| content.set_len(len))
     }
 
-    pub(in super::super) fn sync(&mut self, inode: Inode) -> Result<(), Errno> {
+    pub(crate) fn sync(&mut self, inode: Inode) -> Result<(), Errno> {
         let failed = self.faults.sync_error();
         match self.nodes.get_mut(&inode) {
             Some(Node::File(content)) => match failed {
@@ -186,12 +187,12 @@ impl Disk {
     }
 
     /// How much longer than usual an operation takes, in nanoseconds.
-    pub(in super::super) fn stall(&self) -> u64 {
+    pub(crate) fn stall(&self) -> u64 {
         self.faults.stall()
     }
 
     /// The silent fault of the last operation, if it had one.
-    pub(in super::super) fn take_lie(&mut self) -> Option<String> {
+    pub(crate) fn take_lie(&mut self) -> Option<String> {
         self.faults.take_lie()
     }
 }

@@ -8,17 +8,17 @@ use std::os::fd::RawFd;
 use std::rc::Rc;
 use std::time::Duration;
 
+use ringlog_reactor::Random;
+use ringlog_reactor::simulated::{FIRST_SIMULATED, HAS_MUTANTS, Key};
+
 use super::disk::SimDisk;
 use super::host::{HostState, ProcessId};
 use super::net::Net;
 use super::trace::Trace;
-use crate::clock::Random;
-use crate::descriptor::FIRST_SIMULATED;
-use crate::slab::Key;
 
 /// What all machines of one simulation share: the clock, the random choices, the pending events, and the
 /// network.
-pub(crate) struct World {
+pub(super) struct World {
     nanos: Cell<u64>,
     random: Random,
     trace: Trace,
@@ -56,6 +56,11 @@ pub(super) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
+/// Panics if a test asks for a mutant that cannot be switched on.
+pub(super) fn check_mutant(name: Option<&'static str>) {
+    assert!(name.is_none() || HAS_MUTANTS, "the mutants are not built in; use --features mutants");
+}
+
 impl World {
     pub(super) fn new(seed: u64) -> World {
         World {
@@ -73,11 +78,11 @@ impl World {
         }
     }
 
-    pub(crate) fn nanos(&self) -> u64 {
+    pub(super) fn nanos(&self) -> u64 {
         self.nanos.get()
     }
 
-    pub(crate) fn random(&self) -> &Random {
+    pub(super) fn random(&self) -> &Random {
         &self.random
     }
 
@@ -94,12 +99,12 @@ impl World {
     }
 
     /// Adds a line of the test to the events and to the hash.
-    pub(crate) fn remark(&self, host: &str, text: &str) {
+    pub(super) fn remark(&self, host: &str, text: &str) {
         self.trace.text(text);
         self.log(host, || format!("says: {text}"));
     }
 
-    pub(crate) fn reach(&self, mark: &'static str) {
+    pub(super) fn reach(&self, mark: &'static str) {
         *self.marks.borrow_mut().entry(mark).or_default() += 1;
     }
 
@@ -107,7 +112,7 @@ impl World {
         self.marks.borrow().clone()
     }
 
-    pub(crate) fn has_short_limits(&self) -> bool {
+    pub(super) fn has_short_limits(&self) -> bool {
         self.has_short_limits.get()
     }
 
@@ -115,16 +120,12 @@ impl World {
         self.has_short_limits.set(true);
     }
 
-    #[cfg(feature = "mutants")]
     pub(super) fn mutant(&self) -> Option<&'static str> {
         self.mutant.get()
     }
 
     pub(super) fn set_mutant(&self, name: Option<&'static str>) {
-        assert!(
-            name.is_none() || cfg!(feature = "mutants"),
-            "the mutants are not built in; use --features mutants"
-        );
+        check_mutant(name);
         self.mutant.set(name);
     }
 

@@ -8,21 +8,21 @@ use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use ringlog_reactor::fs::{DirEntry, Space};
+use ringlog_reactor::simulated::{Descriptor, FIRST_SIMULATED, Key, SimulatedMachine};
+
 use super::disk::{Errno, Inode, SimDisk};
 use super::host::{HostState, ProcessId};
 use super::net::Progress;
 use super::sickness::Sickness;
 use super::world::{OpRef, World};
-use crate::descriptor::{Descriptor, FIRST_SIMULATED};
-use crate::fs::{DirEntry, Space};
-use crate::slab::Key;
 
 /// The lowest descriptor of a file. Those below it are sockets.
 const FIRST_FILE: RawFd = FIRST_SIMULATED + (1 << 29);
 
 /// What one process uses of its machine: open files, locks, sockets, and the clocks. Each process has its
 /// own.
-pub(crate) struct Machine {
+pub(super) struct Machine {
     world: Rc<World>,
     host: Rc<HostState>,
     /// The disk of the host. It does not change while the process runs.
@@ -46,7 +46,7 @@ impl Machine {
         Machine { world, host, disk, process, files: RefCell::default(), locks: RefCell::default() }
     }
 
-    pub(crate) fn world(&self) -> &Rc<World> {
+    pub(super) fn world(&self) -> &Rc<World> {
         &self.world
     }
 
@@ -62,18 +62,7 @@ impl Machine {
         &self.disk
     }
 
-    /// Whether the mutant `name` is switched on for this machine or for the whole simulation.
-    #[cfg(feature = "mutants")]
-    pub(crate) fn has_mutant(&self, name: &'static str) -> bool {
-        self.world.mutant() == Some(name) || self.host.mutant.get() == Some(name)
-    }
-
-    /// See [`Host::set_release`](super::Host::set_release).
-    pub(crate) fn release(&self) -> Option<u8> {
-        self.host.release.get()
-    }
-
-    pub(crate) fn host_name(&self) -> &str {
+    pub(super) fn host_name(&self) -> &str {
         &self.host.name
     }
 
@@ -104,7 +93,7 @@ impl Machine {
         let mut files = self.files.borrow_mut();
         let free = (FIRST_FILE..).find(|fd| !files.contains_key(fd)).expect("few files are open");
         files.insert(free, file);
-        Descriptor::new(free)
+        Descriptor::simulated(free)
     }
 
     pub(super) fn file(&self, fd: RawFd) -> Result<OpenFile, Errno> {
@@ -134,47 +123,49 @@ impl Machine {
         self.world.route(here, to.ip()).map_or(0, |there| self.world.net(|net| net.round_trip(here, there)))
     }
 
-    // The upper layers call the following functions directly. With the real core, these are plain system
-    // calls.
-
-    pub(crate) fn monotonic_nanos(&self) -> u64 {
-        self.host.clock.monotonic(self.world.nanos())
-    }
-
-    /// The virtual time of the world at which [`monotonic_nanos`](Machine::monotonic_nanos) returns `nanos`.
+    /// The virtual time of the world at which the monotonic clock shows `nanos`.
     pub(super) fn true_time_of(&self, nanos: u64) -> u64 {
         self.host.clock.true_time_of(nanos)
     }
+}
 
-    pub(crate) fn wall_clock_ms(&self) -> i64 {
+impl SimulatedMachine for Machine {
+    fn draw_seed(&self) -> u64 {
+        self.world.random().next()
+    }
+
+    fn monotonic_nanos(&self) -> u64 {
+        self.host.clock.monotonic(self.world.nanos())
+    }
+
+    fn wall_clock_ms(&self) -> i64 {
         self.host.clock.wall_ms(self.world.nanos())
     }
 
-    pub(crate) fn list(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
+    fn list(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
         let may = self.check_open_files();
         may.and_then(|()| self.disk().with(|disk| disk.list(path))).map_err(io::Error::from_raw_os_error)
     }
 
-    pub(crate) fn space(&self) -> Space {
+    fn space(&self) -> Space {
         self.disk().with(|disk| disk.space())
     }
 
-    pub(crate) fn try_lock(&self, path: &Path) -> io::Result<bool> {
+    fn try_lock(&self, path: &Path) -> io::Result<bool> {
         let opened = self.disk().with(|disk| disk.open(path, libc::O_RDWR | libc::O_CREAT));
         opened.map_err(io::Error::from_raw_os_error)?;
         Ok(self.locks.borrow_mut().insert(path.to_path_buf()))
     }
 
-    pub(crate) fn unlock(&self, path: &Path) {
+    fn unlock(&self, path: &Path) {
         self.locks.borrow_mut().remove(path);
     }
 
-    /// The address of a name, if it has one.
-    pub(crate) fn look_up(&self, name: &str) -> Option<IpAddr> {
+    fn look_up(&self, name: &str) -> Option<IpAddr> {
         self.world.net(|net| net.names.get(name).copied())
     }
 
-    pub(crate) fn listen(&self, mut address: SocketAddr) -> io::Result<(Descriptor, SocketAddr)> {
+    fn listen(&self, mut address: SocketAddr) -> io::Result<(Descriptor, SocketAddr)> {
         if self.world.route(self.process.host, address.ip()) != Some(self.process.host) {
             return Err(io::Error::from_raw_os_error(libc::EADDRNOTAVAIL));
         }
@@ -184,28 +175,48 @@ impl Machine {
         let fd = self.world.new_fd();
         let listening = self.world.net(|net| net.listen(fd, self.process, address));
         listening.map_err(io::Error::from_raw_os_error)?;
-        Ok((Descriptor::new(fd), address))
+        Ok((Descriptor::simulated(fd), address))
     }
 
-    pub(crate) fn socket(&self) -> Descriptor {
-        Descriptor::new(self.world.new_fd())
+    fn socket(&self) -> Descriptor {
+        Descriptor::simulated(self.world.new_fd())
     }
 
-    pub(crate) fn socket_pair(&self, peer: SocketAddr) -> [Descriptor; 2] {
+    fn socket_pair(&self, peer: SocketAddr) -> [Descriptor; 2] {
         let fds = [self.world.new_fd(), self.world.new_fd()];
         self.world.net(|net| net.pair(fds, self.process, peer));
-        fds.map(Descriptor::new)
+        fds.map(Descriptor::simulated)
     }
 
-    pub(crate) fn peer_addr(&self, fd: RawFd) -> io::Result<SocketAddr> {
+    fn peer_addr(&self, fd: RawFd) -> io::Result<SocketAddr> {
         self.world.net(|net| net.peer_addr(fd)).map_err(io::Error::from_raw_os_error)
     }
 
-    pub(crate) fn has_peer_closed(&self, fd: RawFd) -> bool {
+    fn has_peer_closed(&self, fd: RawFd) -> bool {
         self.world.net(|net| net.has_peer_closed(fd))
     }
 
-    pub(crate) fn shutdown(&self, fd: RawFd) {
+    fn shutdown(&self, fd: RawFd) {
         self.world.net(|net| net.shutdown(fd));
+    }
+
+    fn reach(&self, mark: &'static str) {
+        self.world.reach(mark);
+    }
+
+    fn note(&self, text: &str) {
+        self.world.remark(self.host_name(), text);
+    }
+
+    fn release(&self) -> Option<u8> {
+        self.host.release.get()
+    }
+
+    fn has_short_limits(&self) -> bool {
+        self.world.has_short_limits()
+    }
+
+    fn has_mutant(&self, name: &'static str) -> bool {
+        self.world.mutant() == Some(name) || self.host.mutant.get() == Some(name)
     }
 }

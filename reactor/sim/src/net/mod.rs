@@ -13,6 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::os::fd::RawFd;
 
 use bytes::Bytes;
+use ringlog_reactor::Random;
 
 pub use self::faults::SimNet;
 pub use self::links::Bottleneck;
@@ -21,7 +22,6 @@ use self::stream::{Load, Received, Stream};
 use super::disk::Errno;
 use super::host::ProcessId;
 use super::world::{Event, OpRef};
-use crate::clock::Random;
 
 /// The least time a packet takes, in nanoseconds.
 pub(super) const PACKET_NANOS: u64 = 5_000;

@@ -10,11 +10,11 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::clock::Random;
-use crate::op::FileTimes;
+use ringlog_reactor::Random;
+use ringlog_reactor::fs::FileTimes;
 
 /// The unit that is written atomically when nothing fails, in bytes.
-pub(in super::super) const PAGE: usize = 4096;
+pub(crate) const PAGE: usize = 4096;
 /// The unit that is written atomically even in a crash, in bytes.
 pub(super) const SECTOR: usize = 512;
 const SECTORS_PER_PAGE: usize = PAGE / SECTOR;

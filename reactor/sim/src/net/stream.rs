@@ -8,10 +8,10 @@ use std::num::NonZeroU64;
 use std::os::fd::RawFd;
 
 use bytes::{Bytes, BytesMut};
+use ringlog_reactor::simulated::KEEPALIVE;
 
-use super::super::disk::Errno;
-use super::super::host::ProcessId;
-use crate::net::KEEPALIVE;
+use crate::disk::Errno;
+use crate::host::ProcessId;
 
 /// How long TCP retransmits unacknowledged data: 15 times, as Linux's `tcp_retries2` says.
 const RETRANSMIT_NANOS: u64 = 924_600_000_000;

@@ -5,12 +5,11 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 
-use async_task::Runnable;
+use ringlog_reactor::simulated::ReadyTask;
 
 use super::host::HostState;
 use super::process::{End, Process};
 use super::world::{Event, World};
-use crate::core;
 
 /// The most virtual time that one poll takes, in nanoseconds.
 const MAX_POLL_NANOS: u64 = 2_000;
@@ -27,7 +26,7 @@ pub(super) fn run<F: Future>(
     let process = host.boot(world, None::<std::future::Ready<()>>);
     // They are dropped in reverse order: first the main future, then the core, then the process.
     let _running = Running(host);
-    let _entered = core::enter(Rc::clone(process.core()));
+    let _entered = process.core().enter();
     let mut main = pin!(main);
     let mut context = process.context();
     for polled in 0.. {
@@ -79,21 +78,21 @@ fn ready(world: &World) -> usize {
     let mut choices = 0;
     world.for_each_host(|host| {
         if host.paused(now).is_none() {
-            choices += host.with_process(Process::ready).unwrap_or(0);
+            choices += host.with_process(|process| process.core().ready()).unwrap_or(0);
         }
     });
     choices
 }
 
 /// Takes a task out of its queue; `None` is the main future of its process.
-fn pick(world: &World, mut choice: usize) -> (Rc<HostState>, Rc<Process>, Option<Runnable>) {
+fn pick(world: &World, mut choice: usize) -> (Rc<HostState>, Rc<Process>, Option<ReadyTask>) {
     let now = world.nanos();
     let mut picked = None;
     world.for_each_host(|host| {
         if picked.is_some() || host.paused(now).is_some() {
             return;
         }
-        let ready = host.with_process(Process::ready).unwrap_or(0);
+        let ready = host.with_process(|process| process.core().ready()).unwrap_or(0);
         if choice < ready {
             picked = host.process().map(|process| (Rc::clone(host), process));
         } else {
@@ -101,7 +100,7 @@ fn pick(world: &World, mut choice: usize) -> (Rc<HostState>, Rc<Process>, Option
         }
     });
     let (host, process) = picked.expect("the choice is among those that were counted");
-    let task = process.pick(choice);
+    let task = process.core().pick(choice);
     (host, process, task)
 }
 
@@ -141,7 +140,7 @@ fn settle(world: &World) {
             Event::Operation(op) => {
                 let host = world.host(op.process.host as usize);
                 if let Some(process) = host.and_then(|host| host.process_of(op.process)) {
-                    process.complete(op.key);
+                    process.core().complete(op.key);
                 }
             }
             Event::Watch(fd) => world.net(|net| net.watch(fd)),

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
+use ringlog_reactor::Random;
+
 use super::stream::HELD;
-use crate::clock::Random;
 
 pub(super) struct Links {
     random: Random,

@@ -4,9 +4,9 @@ use std::ffi::CStr;
 use std::os::fd::RawFd;
 
 use bytes::Bytes;
+use ringlog_reactor::simulated::{Gather, Op, SimulatedMachine};
 
 use super::machine::{Machine, OpenFile};
-use crate::op::{Gather, Op};
 
 /// An operation that has just completed with `result`.
 pub(super) fn describe(machine: &Machine, op: &Op, target: Option<OpenFile>, result: i32) -> String {

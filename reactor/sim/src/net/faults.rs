@@ -10,18 +10,18 @@ use std::os::fd::RawFd;
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::super::host::ProcessId;
-use super::super::world::{Event, World, nanos};
 use super::links::{Bottleneck, Delay};
 use super::stream::{Load, Stream};
 use super::{Net, Socket};
+use crate::host::ProcessId;
+use crate::world::{Event, World, nanos};
 
 /// The network between the hosts of a simulation
-/// ([`Simulation::network`](super::super::Simulation::network)). It has no faults and no delays until a test
+/// ([`Simulation::network`](crate::Simulation::network)). It has no faults and no delays until a test
 /// asks for them. Connections within one host are never affected. Clones are handles to the same network.
 #[derive(Clone)]
 pub struct SimNet {
-    pub(in super::super) world: Rc<World>,
+    pub(crate) world: Rc<World>,
 }
 
 impl SimNet {
@@ -147,7 +147,7 @@ impl Net {
         other.into_iter().for_each(|other| self.fail(other, libc::ECONNRESET));
     }
 
-    pub(in super::super) fn reset_all(&mut self) {
+    pub(crate) fn reset_all(&mut self) {
         for fd in self.streams(|_| true) {
             self.fail(fd, libc::ECONNRESET);
         }
@@ -229,7 +229,7 @@ impl Net {
     }
 
     /// Ends the connection if it has been silent for too long. Otherwise checks it again later.
-    pub(in super::super) fn watch(&mut self, fd: RawFd) {
+    pub(crate) fn watch(&mut self, fd: RawFd) {
         let now = self.now;
         let Some(stream) = self.stream(fd) else { return };
         let Some(end) = stream.given_up_at() else { return };
@@ -247,7 +247,7 @@ impl Net {
     }
 
     /// The host of a process has lost its power. Its sockets disappear, and their peers are not notified.
-    pub(in super::super) fn vanish(&mut self, process: ProcessId) {
+    pub(crate) fn vanish(&mut self, process: ProcessId) {
         for fd in self.sockets_of(process) {
             self.blocked.remove(&fd);
             let Some(Socket::Stream(stream)) = self.sockets.remove(&fd) else { continue };
@@ -259,13 +259,13 @@ impl Net {
         }
     }
 
-    pub(in super::super) fn power_fails(&mut self, host: u32) {
+    pub(crate) fn power_fails(&mut self, host: u32) {
         self.links.set_power(host, false);
     }
 
     /// A host has power again. It does not know its old connections, and answers the next packet of each with
     /// a reset.
-    pub(in super::super) fn power_returns(&mut self, host: u32) {
+    pub(crate) fn power_returns(&mut self, host: u32) {
         if self.links.has_power(host) {
             return;
         }
@@ -282,7 +282,7 @@ impl Net {
     }
 
     /// A packet reaches a host that does not know the connection.
-    pub(in super::super) fn refuse(&mut self, fd: RawFd) {
+    pub(crate) fn refuse(&mut self, fd: RawFd) {
         const TRY_AGAIN_NANOS: u64 = 1_000_000_000;
         let Some(stream) = self.stream(fd) else { return };
         let (owner, far, forgotten) = (stream.owner.host, stream.far, stream.is_forgotten);

@@ -18,7 +18,7 @@ use super::machine::Machine;
 use super::net::PACKET_NANOS;
 use super::process::{End, Process};
 use super::sickness::{DiskHang, Sickness, Starving};
-use super::world::{OpRef, World, nanos};
+use super::world::{OpRef, World, check_mutant, nanos};
 
 /// The first port for sockets that did not ask for a certain port.
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
@@ -50,7 +50,6 @@ pub(super) struct HostState {
     /// Tasks that wait for the end of the process.
     waiting: RefCell<Vec<Waker>>,
     pub(super) release: Cell<Option<u8>>,
-    #[cfg(feature = "mutants")]
     pub(super) mutant: Cell<Option<&'static str>>,
 }
 
@@ -71,7 +70,6 @@ impl HostState {
             panic: RefCell::default(),
             waiting: RefCell::default(),
             release: Cell::new(None),
-            #[cfg(feature = "mutants")]
             mutant: Cell::new(None),
         }
     }
@@ -312,16 +310,20 @@ impl Host {
         self.world.log(&self.state.name, || "gets another disk".to_owned());
     }
 
-    /// Lets the code on this machine behave like an earlier release ([`release`](crate::marks::release)). The
-    /// code under test defines the numbers of the releases.
+    /// Lets the code on this machine behave like an earlier release
+    /// ([`release`](ringlog_reactor::marks::release)). The code under test defines the numbers of the
+    /// releases.
     pub fn set_release(&self, release: Option<u8>) {
         self.state.release.set(release);
     }
 
-    /// Switches on a mutant ([`mutant`](crate::marks::mutant)) in the code that runs on this machine, in
-    /// addition to the one of the whole simulation. `None` switches it off.
-    #[cfg(feature = "mutants")]
+    /// Switches on a mutant ([`mutant`](ringlog_reactor::marks::mutant)) in the code that runs on this
+    /// machine, in addition to the one of the whole simulation. `None` switches it off.
+    ///
+    /// # Panics
+    /// If the mutants are not built in.
     pub fn set_mutant(&self, name: Option<&'static str>) {
+        check_mutant(name);
         self.state.mutant.set(name);
     }
 

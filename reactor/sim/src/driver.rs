@@ -9,17 +9,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::fd::RawFd;
 use std::rc::Rc;
 
+use ringlog_reactor::simulated::{
+    Completion, Descriptor, Item, Key, Op, Operations, SimulatedDriver, SimulatedMachine,
+};
+
 use super::describe::describe;
 use super::files;
 use super::machine::{Machine, OpenFile};
 use super::net::{PACKET_NANOS, Progress};
 use super::world::Event;
-use crate::descriptor::Descriptor;
-use crate::op::{Completion, Entry, Item, Op};
-use crate::pool::RecvBuf;
-use crate::slab::{Key, Slab};
 
-pub(crate) struct SimDriver {
+pub(super) struct SimDriver {
     machine: Rc<Machine>,
     /// Operations whose time has come.
     due: VecDeque<Key>,
@@ -37,34 +37,23 @@ pub(crate) struct SimDriver {
 /// seconds in all.
 const CONNECT_TRIES: u32 = 7;
 
-impl SimDriver {
-    pub(super) fn new(machine: Rc<Machine>) -> SimDriver {
-        SimDriver {
-            machine,
-            due: VecDeque::new(),
-            targets: BTreeMap::new(),
-            cancelled: BTreeSet::new(),
-            ending: VecDeque::new(),
-            unanswered: BTreeMap::new(),
-        }
+impl SimulatedDriver for SimDriver {
+    fn machine(&self) -> Rc<dyn SimulatedMachine> {
+        self.machine.clone()
     }
 
-    pub(crate) fn machine(&self) -> Rc<Machine> {
-        Rc::clone(&self.machine)
-    }
-
-    pub(crate) fn due(&mut self, key: Key) {
+    fn due(&mut self, key: Key) {
         self.due.push_back(key);
     }
 
-    pub(crate) fn has_ending(&self) -> bool {
+    fn has_ending(&self) -> bool {
         !self.ending.is_empty()
     }
 
-    pub(crate) fn start(&mut self, key: Key, op: &mut Op) {
+    fn start(&mut self, key: Key, op: &mut Op) {
         let least = match op {
             Op::Connect { to, .. } => PACKET_NANOS + self.machine.round_trip(*to),
-            _ if socket_of(op).is_some() => PACKET_NANOS,
+            _ if op.socket().is_some() => PACKET_NANOS,
             _ => files::least_nanos(&self.machine, op),
         };
         if let Some(fd) = files::descriptor(op).filter(|_| files::is_looked_up_early(op))
@@ -76,23 +65,21 @@ impl SimDriver {
         self.machine.world().schedule_later(self.machine.op(key), least, delay);
     }
 
-    pub(crate) fn cancel(&mut self, key: Key) {
+    fn cancel(&mut self, key: Key) {
         self.cancelled.insert(key);
         // A blocked operation has no event that would end it. Any other operation is completed by its event.
         self.ending.push_back(key);
     }
 
-    pub(crate) fn close(&mut self, fd: RawFd) {
+    fn close(&mut self, fd: RawFd) {
         self.machine.close(fd);
     }
 
     /// The process has ended. Its writes in flight may still reach the page cache.
-    pub(crate) fn begin_drain(&mut self, ops: &mut Slab<Entry>) {
-        for key in ops.keys() {
-            if let Some(entry) = ops.get_mut(key)
-                && let Some(target) = self.targets.remove(&key)
-            {
-                files::leave_behind(&self.machine, &entry.op, target);
+    fn begin_drain(&mut self, mut ops: Operations<'_>) {
+        while let Some((key, target)) = self.targets.pop_first() {
+            if let Some(op) = ops.get_mut(key) {
+                files::leave_behind(&self.machine, op, target);
             }
         }
         self.machine.process_ends();
@@ -101,26 +88,38 @@ impl SimDriver {
         self.ending.clear();
     }
 
-    pub(crate) fn next_completion(&mut self, ops: &mut Slab<Entry>) -> Option<Completion> {
+    fn next_completion(&mut self, mut ops: Operations<'_>) -> Option<Completion> {
         while let Some(key) = self.ending.pop_front() {
-            let Some(entry) = ops.get_mut(key) else { continue };
+            let Some(op) = ops.get_mut(key) else { continue };
             let this = self.machine.op(key);
-            let blocked =
-                socket_of(&entry.op).is_some_and(|fd| self.machine.world().net(|net| net.unblock(fd, this)));
+            let blocked = op.socket().is_some_and(|fd| self.machine.world().net(|net| net.unblock(fd, this)));
             if blocked || self.unanswered.contains_key(&key) {
                 return Some(self.finish(key, -libc::ECANCELED));
             }
         }
         while let Some(key) = self.due.pop_front() {
-            let Some(entry) = ops.get_mut(key) else { continue };
-            let late = || files::descriptor(&entry.op).and_then(|fd| self.machine.file(fd).ok());
+            let Some(op) = ops.get_mut(key) else { continue };
+            let late = || files::descriptor(op).and_then(|fd| self.machine.file(fd).ok());
             let target = self.targets.get(&key).copied().or_else(late);
-            if let Some(completion) = self.look_at(key, &mut entry.op, target) {
-                self.trace(&entry.op, target, &completion);
+            if let Some(completion) = self.look_at(key, op, target) {
+                self.trace(op, target, &completion);
                 return Some(completion);
             }
         }
         None
+    }
+}
+
+impl SimDriver {
+    pub(super) fn new(machine: Rc<Machine>) -> SimDriver {
+        SimDriver {
+            machine,
+            due: VecDeque::new(),
+            targets: BTreeMap::new(),
+            cancelled: BTreeSet::new(),
+            ending: VecDeque::new(),
+            unanswered: BTreeMap::new(),
+        }
     }
 
     fn trace(&self, op: &Op, target: Option<OpenFile>, completion: &Completion) {
@@ -159,7 +158,7 @@ impl SimDriver {
         if self.cancelled.contains(&key) {
             return Some(self.finish(key, -libc::ECANCELED));
         }
-        let fd = socket_of(op).expect("an operation is one on files or on a socket");
+        let fd = op.socket().expect("an operation is one on files or on a socket");
         let world = self.machine.world();
         let random = world.random();
         let progress = match op {
@@ -206,7 +205,7 @@ impl SimDriver {
     fn take_step(&mut self, key: Key, op: &mut Op, step: Step) -> Completion {
         match step {
             Step::Sent(bytes) => self.finish(key, bytes as i32),
-            Step::Accepted(fd) => self.go_on(key, fd, Item::Socket(Descriptor::new(fd))),
+            Step::Accepted(fd) => self.go_on(key, fd, Item::Socket(Descriptor::simulated(fd))),
             Step::Received(bytes) => {
                 let len = bytes.len() as i32;
                 match op {
@@ -215,7 +214,7 @@ impl SimDriver {
                         self.finish(key, len)
                     }
                     _ if bytes.is_empty() => self.finish(key, 0),
-                    _ => self.go_on(key, len, Item::Received(RecvBuf::owned(bytes))),
+                    _ => self.go_on(key, len, Item::Received(bytes.into())),
                 }
             }
         }
@@ -237,16 +236,5 @@ impl<T> Progress<T> {
             Progress::NotBefore(time) => Progress::NotBefore(time),
             Progress::Failed(errno) => Progress::Failed(errno),
         }
-    }
-}
-
-fn socket_of(op: &Op) -> Option<RawFd> {
-    match op {
-        Op::Connect { fd, .. }
-        | Op::AcceptMany { fd }
-        | Op::ReceiveMany { fd }
-        | Op::Receive { fd, .. }
-        | Op::Send { fd, .. } => Some(*fd),
-        _ => None,
     }
 }

@@ -1,10 +1,12 @@
+//! Internal to Ringlog: the API of this crate changes without notice.
+//!
 //! Simulated machines on one thread: a virtual clock, disks that lose unsynced data, a network between the
 //! machines, and executors that choose the next task by a seed.
 //!
 //! The crates that use the reactor run in the simulation without changes. [`Simulation::run`] runs a main
 //! future on a machine of its own. Inside, [`Simulation::host`] adds other machines, whose processes are
-//! started and killed ([`Host`]). Each process has its own core. [`launch`](crate::launch) adds the tasks of
-//! another core to the calling process.
+//! started and killed ([`Host`]). Each process has its own core. [`launch`](ringlog_reactor::launch) adds
+//! the tasks of another core to the calling process.
 //!
 //! Invariant: the seed, the disks and the calls of the test determine a run. Nothing here reads a clock, an
 //! entropy source or the order of a hash map, so the same seed gives the same [`Simulation::trace_hash`].
@@ -20,6 +22,7 @@
 //!   still runs.
 //! - `driver` carries out operations: `files` those on the `disk`, the others on the `net`; `describe`
 //!   describes them in words.
+#![forbid(unsafe_code)]
 
 mod clock;
 mod describe;
@@ -42,9 +45,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
 pub use disk::{DiskFaults, SimDisk};
-pub(crate) use driver::SimDriver;
 pub use host::Host;
-pub(crate) use machine::Machine;
 pub use net::{Bottleneck, SimNet};
 pub use sickness::DiskHang;
 use world::World;
@@ -52,12 +53,7 @@ use world::World;
 /// The address of the machine that [`Simulation::run`] runs its main future on.
 pub const MAIN_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 255, 255, 254));
 
-/// Whether the calling task runs in a simulation.
-pub fn is_active() -> bool {
-    crate::core::try_with(crate::core::Core::is_simulated) == Some(true)
-}
-
-/// See the head of this module.
+/// See the head of this crate.
 pub struct Simulation {
     world: Rc<World>,
     main: Host,
@@ -156,24 +152,24 @@ impl Simulation {
         self.world.trace().lines()
     }
 
-    /// Adds a line of the test to the events and to their hash. Tasks use [`note`](crate::marks::note) for
-    /// the same.
+    /// Adds a line of the test to the events and to their hash. Tasks use
+    /// [`note`](ringlog_reactor::marks::note) for the same.
     pub fn note(&self, text: &str) {
         self.world.remark("main", text);
     }
 
-    /// How often each rare state was reached so far ([`reached`](crate::marks::reached)).
+    /// How often each rare state was reached so far ([`reached`](ringlog_reactor::marks::reached)).
     pub fn reached(&self) -> BTreeMap<&'static str, u64> {
         self.world.marks()
     }
 
-    /// Lets the code under test use the short values of its [limits](crate::marks::shortened).
+    /// Lets the code under test use the short values of its [limits](ringlog_reactor::marks::shortened).
     pub fn shorten_limits(&self) {
         self.world.shorten_limits();
     }
 
-    /// Switches on a mutant ([`mutant`](crate::marks::mutant)) in the code under test. `None` switches it
-    /// off.
+    /// Switches on a mutant ([`mutant`](ringlog_reactor::marks::mutant)) in the code under test. `None`
+    /// switches it off.
     ///
     /// # Panics If the mutants are not built in.
     pub fn set_mutant(&self, name: Option<&'static str>) {
