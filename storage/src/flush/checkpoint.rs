@@ -11,7 +11,7 @@
 use std::rc::Rc;
 
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{now, sleep, timeout, yield_now};
+use ringlog_reactor::{boxed, now, sleep, timeout, yield_now};
 
 use crate::error::StoreError;
 use crate::files::parallel::in_parallel;
@@ -117,6 +117,7 @@ pub(crate) async fn flush(inner: &Inner, partition: &Rc<Partition>) -> Result<()
 /// there. The caller holds the flush lock. It may have waited for the lock while another flush failed. Then
 /// nothing is done here: a failed sync must not be tried again, because the second one could succeed although
 /// data is lost.
+#[boxed]
 pub(crate) async fn checkpoint(inner: &Rc<Inner>, clean: bool) -> Result<(), StoreError> {
     inner.health.check()?;
     inner.flusher.checkpoint_due.set(false);
@@ -146,6 +147,7 @@ pub(crate) async fn checkpoint(inner: &Rc<Inner>, clean: bool) -> Result<(), Sto
 /// Makes the start offsets durable, without a flush. The checkpoint names what is synced now, and needs the
 /// same part of the journal as the checkpoint before it. So it needs space only for the checkpoint file, and
 /// that space is reserved. The caller holds the flush lock.
+#[boxed]
 pub(crate) async fn checkpoint_starts(inner: &Rc<Inner>) -> Result<(), StoreError> {
     inner.health.check()?;
     write(inner, false, inner.flusher.journal_from.get()).await?;

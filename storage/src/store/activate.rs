@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{boxed, fs, spawn};
+use ringlog_reactor::{boxed_lazily, fs, spawn};
 
 use crate::error::{SYNCING, StoreError};
 use crate::files::layout;
@@ -28,7 +28,7 @@ use crate::{compaction, retention};
 impl Recovered {
     /// Opens the journal and starts the store's tasks on this core. Call it after every
     /// shard has recovered and the metadata names the new generation durably.
-    #[boxed]
+    #[boxed_lazily]
     pub async fn activate(mut self) -> Result<Store, StoreError> {
         let is_new = self.config.previous.is_none_or(|previous| previous.generation < self.config.generation);
         assert!(is_new, "only the journals of an earlier generation are reused");
@@ -56,8 +56,7 @@ impl Recovered {
                 Err(error) => return Err(error),
             }
         }
-        spawn(commit::run(Rc::clone(&inner))).detach();
-        spawn(checkpoint::run(Rc::clone(&inner))).detach();
+        start_commits_and_flushes(&inner);
         inner.partitions.borrow().values().for_each(|partition| partition.note_recovered());
         spawn(retention::run(Rc::clone(&inner))).detach();
         spawn(watermarks::run(Rc::clone(&inner))).detach();
@@ -104,6 +103,14 @@ impl Recovered {
         let fits = entries.into_iter().filter(|entry| is_journal_file(&entry.name) && entry.len == wanted);
         Ok(fits.map(|entry| entry.name).collect())
     }
+}
+
+/// Records wait for these two tasks. A plain function compiles them in this crate, which all builds optimize.
+/// In the quick build, the caller of [`Recovered::activate`] compiles the other tasks.
+#[inline(never)]
+fn start_commits_and_flushes(inner: &Rc<Inner>) {
+    spawn(commit::run(Rc::clone(inner))).detach();
+    spawn(checkpoint::run(Rc::clone(inner))).detach();
 }
 
 /// Goes on with the journal of the previous generation. Returns the numbers of its missing files.
