@@ -17,7 +17,7 @@ use bytes::Bytes;
 use ringlog_broker_base::cores::{ClusterChange, ClusterMessage, CoreMessage};
 use ringlog_broker_base::limits::{APPLIED_TOGETHER, DISK_RETRY_AFTER, METADATA_READ_BYTES};
 use ringlog_broker_cluster::replica::steps;
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Change, Command};
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, TopicId};
@@ -233,7 +233,7 @@ impl Quorum {
         let mut topics = self.parts.controller.hosted_topics();
         topics.extend(self.cluster().topics.keys());
         let moving = |(id, known): (&PartitionId, &Partition)| known.is_moving().then_some(*id);
-        *self.moving.borrow_mut() = set_of(self.cluster().partitions.iter().filter_map(moving));
+        *self.moving.borrow_mut() = self.cluster().partitions.iter().filter_map(moving).collect_cold();
         self.create_missing(&topics).await;
         let cluster = Arc::new(self.cluster().clone());
         publish_access(&self.parts.cores, cluster.access.clone()).await;

@@ -1,6 +1,6 @@
 //! Topics of a cluster: requests become commands of the metadata log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ringlog_broker_base::limits::{NODES_START_WITHIN, PEER_RETRY_AFTER};
@@ -9,7 +9,7 @@ use ringlog_broker_base::metadata::topic_config::{
     REPLICAS, ReplicaSettings, SettingChange, change_settings, name_policy,
 };
 use ringlog_protocol::internal_topics::is_internal;
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
 use ringlog_replication::cluster::command::{Command, Refusal};
 use ringlog_replication::cluster::placement::{
@@ -292,8 +292,8 @@ fn check_racks(
     config: &BTreeMap<String, String>,
     placed: impl Iterator<Item = Vec<NodeId>>,
 ) -> Result<(), TopicError> {
-    let racks_of = |nodes: &[NodeId]| {
-        set_of(nodes.iter().map(|node| cluster.place_of(*node).rack).filter(|rack| !rack.is_empty()))
+    let racks_of = |nodes: &[NodeId]| -> BTreeSet<_> {
+        nodes.iter().map(|node| cluster.place_of(*node).rack).filter(|rack| !rack.is_empty()).collect_cold()
     };
     let wanted = min_racks(config);
     let all = racks_of(&Vec::from_iter(cluster.nodes.keys().copied()));

@@ -1,10 +1,11 @@
 //! Collects what a plan needs from the nodes, and makes large plans beside the core.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::{PLANNED_ON_CORE, USAGE_KNOWN_FOR};
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::{reached, shortened};
 use ringlog_reactor::{Workers, boxed, now};
 use ringlog_replication::cluster::placement::{self, Disk, Move, Usage};
@@ -92,7 +93,8 @@ fn combine(reports: impl Iterator<Item = (NodeId, NodeUsage)>) -> Usage {
                 (weight.bytes.max(replica.bytes), weight.written.max(replica.written));
             weight.read = weight.read.saturating_add(replica.read);
         }
-        let held = map_of(replicas.iter().map(|replica| (replica.partition, replica.bytes)));
+        let held: BTreeMap<_, _> =
+            replicas.iter().map(|replica| (replica.partition, replica.bytes)).collect_cold();
         usage
             .disks
             .extend(disk.map(|(used, free)| (node, Disk { size: used.saturating_add(free), used, held })));

@@ -26,7 +26,7 @@ use ringlog_broker_cluster::replica::metadata_log::{METADATA_PARTITION, Metadata
 use ringlog_broker_cluster::replica::replicas::Replicas;
 use ringlog_broker_cluster::replica::session::Session;
 use ringlog_broker_cluster::replica::steps;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, boxed, now, random_u64, sleep, spawn};
 use ringlog_replication::cluster::codec::DecodeError;
@@ -136,7 +136,7 @@ impl Quorum {
         for (node, info) in &nodes {
             parts.replicas.addresses().hear(*node, info.address(NODES));
         }
-        let accepted = map_of(nodes.values().map(|info| (info.data, Start::of(info))));
+        let accepted: BTreeMap<_, _> = nodes.values().map(|info| (info.data, Start::of(info))).collect_cold();
         let lacks_snapshot = log.start_offset() > 0 && first.is_none();
         let mut ballot = parts.file.ballot();
         ballot.committed = newer(ballot.committed, first);

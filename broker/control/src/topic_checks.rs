@@ -9,7 +9,7 @@ use ringlog_broker_base::metadata::topic::{NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{ReplicaSettings, check_new, partition_config};
 use ringlog_protocol::TopicName;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::cluster::spread::{MIN_IN_SYNC_RACKS, min_racks};
 
 use crate::topic_error::TopicError;
@@ -24,7 +24,7 @@ pub(crate) struct Room {
 impl Room {
     pub(crate) fn of(metadata: &Metadata) -> Room {
         let cluster = &metadata.cluster;
-        let names = set_of(cluster.topics.iter().map(|topic| topic.name.clone()));
+        let names: BTreeSet<_> = cluster.topics.iter().map(|topic| topic.name.clone()).collect_cold();
         Room { names, partitions: logs_of(metadata), next_id: cluster.next_topic_id }
     }
 

@@ -14,7 +14,7 @@ use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::load::Metadata;
 use ringlog_broker_base::metadata::quorum_file::QuorumFile;
 use ringlog_broker_base::metadata::topic_config::name_policy;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::state::{Cluster, Partition, PartitionId, Topic};
@@ -113,7 +113,7 @@ pub fn snapshot(file: &QuorumFile, metadata: &Metadata) -> Bytes {
         cluster.partitions.extend(ids.map(|id| (id, partition.clone())));
     }
     let with_logs = metadata.node.hosted.iter().filter(|topic| topic.logs() > Logs::Records);
-    cluster.logs = map_of(with_logs.map(|topic| (topic.id, topic.logs())));
+    cluster.logs = with_logs.map(|topic| (topic.id, topic.logs())).collect_cold();
     cluster.groups = metadata.groups();
     if !cluster.logs.is_empty() || !cluster.groups.is_empty() {
         cluster.level = levels::QUEUES;

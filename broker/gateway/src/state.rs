@@ -23,7 +23,7 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_client::dialer::Dialer;
 use ringlog_client::dialer::on_core::Duplex;
 use ringlog_client::{Client, Producer};
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::net::RecvBuf;
 use ringlog_reactor::{Instant, Notify};
 use ringlog_security::access::Principal;
@@ -122,7 +122,8 @@ impl Gateway {
         partitions: u32,
         settings: &[(&str, &str)],
     ) -> Result<Arc<Topic>, Refusal> {
-        let config = map_of(settings.iter().map(|(key, value)| (key.to_string(), value.to_string())));
+        let config: BTreeMap<_, _> =
+            settings.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect_cold();
         let request = NewTopic { name: name.to_owned(), partitions, config, nodes: Vec::new() };
         Ok(topics::provide(&self.shard, self.as_node(request)).await?)
     }

@@ -6,7 +6,6 @@
 //! them.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Stable sorts that share one compiled body.
 pub trait ColdSort<T> {
@@ -68,20 +67,11 @@ pub trait ColdCollect: Iterator + Sized {
 
 impl<I: Iterator> ColdCollect for I {}
 
-/// The cold form of `BTreeMap::from_iter`.
-pub fn map_of<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> BTreeMap<K, V> {
-    entries.into_iter().collect_cold()
-}
-
-/// The cold form of `BTreeSet::from_iter`.
-pub fn set_of<T: Ord>(items: impl IntoIterator<Item = T>) -> BTreeSet<T> {
-    items.into_iter().collect_cold()
-}
-
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
     use std::cmp::Reverse;
+    use std::collections::BTreeMap;
 
     use super::*;
 

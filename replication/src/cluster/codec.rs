@@ -7,7 +7,7 @@
 //! The first byte is the level that a node needs to read the entry: see [`levels`]. So a kind can get another
 //! layout at a later level, and the earlier one is still read.
 
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use rkyv::api::high::{HighDeserializer, HighSerializer, HighValidator};
 use rkyv::bytecheck::CheckBytes;
 use rkyv::rancor::Error;
@@ -91,7 +91,8 @@ pub fn decode(bytes: &[u8]) -> Result<Command, DecodeError> {
         0 => Command::Snapshot(Box::new(Cluster::decode(bytes)?)),
         1 => {
             let (node, info, stopped_in_order, damaged) = read::<(_, FirstInfo, _, Vec<_>)>(archive)?;
-            Command::Register { node, info: info.into(), stopped_in_order, damaged: set_of(damaged) }
+            let damaged = damaged.into_iter().collect_cold();
+            Command::Register { node, info: info.into(), stopped_in_order, damaged }
         }
         2 => read(archive).map(|(node, generation)| Command::Fence { node, generation })?,
         3 => read(archive).map(|(node, generation)| Command::Unfence { node, generation })?,
@@ -140,7 +141,8 @@ fn decode_later(bytes: &[u8], level: Level, kind: u8, archive: &[u8]) -> Result<
         (_, 0) => Ok(Command::Snapshot(Box::new(Cluster::decode(bytes)?))),
         (SECTIONS, 1) => {
             let (node, info, stopped_in_order, damaged) = read::<(_, _, _, Vec<_>)>(archive)?;
-            Ok(Command::Register { node, info, stopped_in_order, damaged: set_of(damaged) })
+            let damaged = damaged.into_iter().collect_cold();
+            Ok(Command::Register { node, info, stopped_in_order, damaged })
         }
         (SECTIONS, 20) => Ok(Command::ChangeAccess(AccessChanges(read(archive)?))),
         (QUEUES, 21) => {

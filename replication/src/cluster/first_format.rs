@@ -1,6 +1,8 @@
 //! What clusters of level 1 store about a node. It has a field for the address of each protocol.
 
-use ringlog_reactor::cold::map_of;
+use std::collections::BTreeMap;
+
+use ringlog_reactor::cold::ColdCollect;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::cluster::state::{Generation, KAFKA, NATIVE, NODES, Node, NodeInfo};
@@ -49,7 +51,8 @@ impl From<FirstInfo> for NodeInfo {
             info;
         let listeners = [(NATIVE, address), (KAFKA, kafka_address), (NODES, peer_address)];
         let listeners = listeners.into_iter().filter(|(_, address)| !address.is_empty());
-        let listeners = map_of(listeners.map(|(name, address)| (name.to_owned(), address)));
+        let listeners: BTreeMap<_, _> =
+            listeners.map(|(name, address)| (name.to_owned(), address)).collect_cold();
         NodeInfo { data, generation, start_id, listeners, shards, rack }
     }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::mutant;
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -109,7 +109,7 @@ impl Cluster {
             (levels::FIRST, SNAPSHOT, archive) => {
                 let first: FirstSnapshot = read(archive)?;
                 let mut cluster = Cluster {
-                    nodes: map_of(first.nodes.into_iter().map(|(id, node)| (id, node.into()))),
+                    nodes: first.nodes.into_iter().map(|(id, node)| (id, node.into())).collect_cold(),
                     voters: first.voters.into_iter().collect(),
                     last_topic_id: first.last_topic_id,
                     next_producer_id: first.next_producer_id,
@@ -130,17 +130,19 @@ impl Cluster {
             let (number, archive);
             (number, archive, rest) = next_section(rest).ok_or(DecodeError::Malformed)?;
             match number {
-                NODES => cluster.nodes = map_of(read::<Vec<(NodeId, Node)>>(archive)?),
+                NODES => cluster.nodes = read::<Vec<(NodeId, Node)>>(archive)?.into_iter().collect_cold(),
                 TOPICS => cluster.add_stored(read(archive)?),
                 VOTERS => cluster.voters = read::<Vec<Voter>>(archive)?.into_iter().collect(),
-                ACCESS => cluster.access = map_of(read::<Vec<(String, String)>>(archive)?),
+                ACCESS => cluster.access = read::<Vec<(String, String)>>(archive)?.into_iter().collect_cold(),
                 GROUPS if level >= QUEUES => {
                     let groups = read::<Vec<(String, Group)>>(archive)?.into_iter();
-                    cluster.groups = map_of(groups.map(|(name, group)| (name.into(), group.into())));
+                    cluster.groups = groups.map(|(name, group)| (name.into(), group.into())).collect_cold();
                 }
-                LOGS if level >= QUEUES => cluster.logs = map_of(read::<Vec<(TopicId, Logs)>>(archive)?),
+                LOGS if level >= QUEUES => {
+                    cluster.logs = read::<Vec<(TopicId, Logs)>>(archive)?.into_iter().collect_cold();
+                }
                 SETTINGS if level >= levels::SETTINGS => {
-                    cluster.settings.0 = map_of(read::<Vec<(String, String)>>(archive)?);
+                    cluster.settings.0 = read::<Vec<(String, String)>>(archive)?.into_iter().collect_cold();
                 }
                 COUNTERS => (cluster.last_topic_id, cluster.next_producer_id) = read(archive)?,
                 _ => return Err(DecodeError::Malformed),

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 
 use crate::cluster::state::{Cluster, NodeInfo, Partition, PartitionId, TopicSettings};
 use crate::minimum::Minimum;
@@ -135,7 +135,8 @@ impl Cluster {
             let (spare, (machine, rack)) = (nodes.len().saturating_sub(1) / 2, self.most_together(nodes));
             (machine <= spare, rack <= spare, spare, nodes.len() % 2)
         };
-        let all = map_of(voters.iter().chain(ready.iter().copied()).map(|one| (one.node, one)));
+        let all: BTreeMap<_, _> =
+            voters.iter().chain(ready.iter().copied()).map(|one| (one.node, one)).collect_cold();
         let mut order = vec![leader];
         while order.len() < MAX_VOTERS
             && let Some(next) = (all.keys().copied().filter(|node| !order.contains(node)))

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::{mutant, reached};
 
 use crate::quorum::voter::{NodeId, Voter, Voters};
@@ -78,7 +78,7 @@ impl Bootstrap {
     /// If the node is not in its own list.
     pub fn new(me: Voter, list: BTreeSet<NodeId>, stored: Option<Founding>) -> Bootstrap {
         assert!(list.contains(&me.node), "node {} is not in its own list {list:?}", me.node);
-        let heard = map_of([(me.node, me)]);
+        let heard: BTreeMap<_, _> = [(me.node, me)].into_iter().collect_cold();
         Bootstrap { me, list, heard, is_stored: stored.is_some(), founding: stored }
     }
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::{mutant, reached};
 
 use crate::quorum::voter::{Offset, Voter, Voters};
@@ -34,7 +34,7 @@ impl Leadership {
     /// Otherwise the leader would resign before they can answer.
     pub fn new(now: Duration, begins_at: Offset, high_watermark: Offset, voters: &Voters) -> Leadership {
         let unknown = Progress { durable_end: 0, heard_at: now };
-        let replicas = map_of(voters.iter().map(|voter| (voter, unknown)));
+        let replicas: BTreeMap<_, _> = voters.iter().map(|voter| (voter, unknown)).collect_cold();
         Leadership { begins_at, high_watermark, replicas }
     }
 

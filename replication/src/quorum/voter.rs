@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use rkyv::{Archive, Deserialize, Serialize};
 
 /// The number of a node in its cluster, from 1.
@@ -85,7 +85,7 @@ impl Voters {
 
 impl FromIterator<Voter> for Voters {
     fn from_iter<I: IntoIterator<Item = Voter>>(voters: I) -> Voters {
-        Voters(set_of(voters))
+        Voters(voters.into_iter().collect_cold())
     }
 }
 

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use ringlog_broker_base::config::NodeAddress;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::cluster::state::{Cluster, NODES};
 use ringlog_replication::quorum::voter::NodeId;
 
@@ -40,7 +40,8 @@ impl AddressBook {
     /// The addresses of the first nodes, in the order of their numbers, which begin at 1, and those of some
     /// members.
     pub fn new(first: &[NodeAddress], members: &[NodeAddress]) -> AddressBook {
-        let first = map_of((1..).zip(first.iter().cloned()).filter(|(_, address)| is_specified(address)));
+        let first: BTreeMap<_, _> =
+            (1..).zip(first.iter().cloned()).filter(|(_, address)| is_specified(address)).collect_cold();
         AddressBook { first, members: members.to_vec(), ..AddressBook::default() }
     }
 

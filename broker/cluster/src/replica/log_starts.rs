@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::{PEER_RETRY_AFTER, START_CONFIRMED_WITHIN};
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{boxed, now, sleep, spawn};
 use ringlog_replication::levels;
 use ringlog_replication::quorum::voter::NodeId;
@@ -42,7 +42,7 @@ impl Replicas {
             confirmed.extend(answered.into_iter().flatten());
             let is_left =
                 |id: &PartitionId| self.in_sync_followers(*id).iter().any(|one| !confirmed.contains(one));
-            let left = set_of(logs.iter().map(|log| log.id()).filter(is_left));
+            let left: BTreeSet<_> = logs.iter().map(|log| log.id()).filter(is_left).collect_cold();
             if now() >= until || left.iter().all(|id| self.led(*id).is_none()) {
                 return left;
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::limits::MOVES_CHECKED_EVERY;
 use ringlog_broker_base::security::buckets::Bucket;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::now;
 use ringlog_replication::quorum::voter::NodeId;
 
@@ -35,7 +35,8 @@ impl Replicas {
                 }
             })
             .await;
-            self.senders.borrow_mut().0 = map_of(leaders.into_iter().map(|(node, all)| (node, all.len())));
+            self.senders.borrow_mut().0 =
+                leaders.into_iter().map(|(node, all)| (node, all.len())).collect_cold();
         }
         self.senders.borrow().0.get(&to).copied().unwrap_or(0).max(1)
     }

@@ -1,7 +1,9 @@
 //! The methods of exchanges and queues.
 
+use std::collections::BTreeMap;
+
 use ringlog_broker_engine::ops::permissions::to;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 
 use crate::amqp::channel::Channel;
 use crate::amqp::codec::{Method, Table, Value};
@@ -96,7 +98,8 @@ fn kind_of(name: &str) -> Result<Kind, Exception> {
 
 fn binding(vhost: &Vhost, from: &str, to: Destination, key: String, arguments: Table) -> Binding {
     let text = |value: &Value| as_text(value).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let arguments = map_of(arguments.0.into_iter().map(|(name, value)| (name, text(&value))));
+    let arguments: BTreeMap<_, _> =
+        arguments.0.into_iter().map(|(name, value)| (name, text(&value))).collect_cold();
     Binding { from: vhost.full(from), to, key, arguments }
 }
 

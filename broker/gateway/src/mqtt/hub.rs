@@ -1,13 +1,14 @@
 //! The topics of MQTT as this core reads and writes them.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use futures_util::future::{join_all, try_join_all};
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_client::Record;
 use ringlog_protocol::internal_topics::{MQTT_RETAINED_TOPIC, MQTT_SESSIONS_TOPIC};
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{Notify, Task, spawn, timeout};
 
 use crate::mqtt::codec::{Fault, Reason};
@@ -65,7 +66,7 @@ impl Hub {
             .flatten()
             .map(|(_, topic)| topic.as_str());
         let mut logs = Vec::new();
-        for name in set_of(mapped.chain([DEFAULT_MQTT_TOPIC])) {
+        for name in mapped.chain([DEFAULT_MQTT_TOPIC]).collect_cold::<BTreeSet<_>>() {
             let topic = gateway
                 .provide_topic(name, PARTITIONS, &[("retention.ms", "86400000"), LARGEST_BATCH])
                 .await?;

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use futures_util::future::try_join_all;
 use ringlog_broker_engine::ops::gateways::Run;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{timeout, wall_clock_ms};
 
@@ -156,7 +156,7 @@ async fn resume(
             .zip(&returned_at)
             .map(|(lane, live)| lane.offset_in(&next).map_or(*live, |own| own.min(*live))),
     );
-    let by_source = map_of(open.iter().map(|(id, source)| (source.clone(), *id)));
+    let by_source: BTreeMap<_, _> = open.iter().map(|(id, source)| (source.clone(), *id)).collect_cold();
     let mut has_filters = false;
     for (filter, one) in all.iter().filter(|(filter, _)| shares::parts_of(filter).is_none()) {
         feed.subscribe(filter, inbox, Rc::clone(&one.subscription));
@@ -192,10 +192,10 @@ async fn resume(
     };
     session.searches.replace(searches.into_iter().filter_map(search).collect());
     session.subscriptions.replace(all);
-    session
-        .open
-        .replace(map_of(open.into_iter().map(|(id, source)| (id, Open { source, qos: 0, job: None }))));
-    session.received.replace(map_of(received.into_iter().map(|id| (id, true))));
+    session.open.replace(
+        open.into_iter().map(|(id, source)| (id, Open { source, qos: 0, job: None })).collect_cold(),
+    );
+    session.received.replace(received.into_iter().map(|id| (id, true)).collect_cold());
     Ok(())
 }
 

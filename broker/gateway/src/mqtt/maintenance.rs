@@ -15,7 +15,7 @@ use ringlog_broker_base::limits::SENT_AWAY_WITHIN;
 use ringlog_broker_base::net::client::Client;
 use ringlog_broker_engine::ops::entries::catch_up;
 use ringlog_broker_engine::ops::gateways::{self, Run};
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{sleep, timeout, wall_clock_ms};
 
 use crate::limits::{MAINTENANCE_EVERY, RETRY_AFTER};
@@ -88,7 +88,8 @@ async fn store_progress(server: &Server, hub: &Hub) {
         hub.sessions.visit(|_, of_client| all.extend(of_client.iter().filter(follows).cloned()));
         all
     };
-    let idle = set_of(moved().into_iter().filter(is_idle_now).map(|known| known.connection));
+    let idle: BTreeSet<_> =
+        moved().into_iter().filter(is_idle_now).map(|known| known.connection).collect_cold();
     let is_needed = |one: &&Rc<Session>| {
         let is_stored_as_idle = hub
             .sessions

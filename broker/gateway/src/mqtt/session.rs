@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlog_client::Job;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{Instant, Notify, Task};
 
 use crate::mqtt::codec::{Fault, Kind, Packet, Version};
@@ -158,20 +158,20 @@ impl Session {
     /// The entry of the session as it is now. Of a session that ends with its connection, other nodes need
     /// only the filters.
     pub fn snapshot(&self) -> Entry {
-        let subscriptions = map_of(
-            self.subscriptions
-                .borrow()
-                .iter()
-                .map(|(filter, one)| (filter.clone(), Subscription::clone(&one.subscription))),
-        );
+        let subscriptions: BTreeMap<_, _> = self
+            .subscriptions
+            .borrow()
+            .iter()
+            .map(|(filter, one)| (filter.clone(), Subscription::clone(&one.subscription)))
+            .collect_cold();
         let mut state = State { subscriptions, ..State::default() };
         if self.is_persistent() {
             let open = self.open.borrow();
-            state.open = map_of(
-                open.iter()
-                    .filter(|(_, open)| open.source != Source::Share)
-                    .map(|(id, open)| (*id, open.source.clone())),
-            );
+            state.open = open
+                .iter()
+                .filter(|(_, open)| open.source != Source::Share)
+                .map(|(id, open)| (*id, open.source.clone()))
+                .collect_cold();
             state.received = self
                 .received
                 .borrow()
@@ -179,9 +179,12 @@ impl Session {
                 .filter(|(_, is_stored)| **is_stored)
                 .map(|(id, _)| *id)
                 .collect();
-            state.searches = map_of(
-                self.searches.borrow().iter().map(|search| (search.filter.clone(), search.after.clone())),
-            );
+            state.searches = self
+                .searches
+                .borrow()
+                .iter()
+                .map(|search| (search.filter.clone(), search.after.clone()))
+                .collect_cold();
             (state.next, state.is_idle) = (self.hub.feed.positions(self.next()), self.is_idle());
         }
         Entry { epoch: self.hold.epoch.get(), state: Some(state), ..self.entry.borrow().clone() }

@@ -21,7 +21,7 @@ use ringlog_broker_engine::ops::permissions::{Action, to};
 use ringlog_broker_engine::queues::declared::{self, Measure};
 use ringlog_protocol::internal_topics::AMQP_DEAD_TOPIC;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{now, sleep};
 
 use super::entries::{Destination, Options, Owner, QUEUE, Queue, json};
@@ -181,7 +181,8 @@ impl Gateway {
         let topic = self.provide_consumed_topic(AMQP_DEAD_TOPIC, (AMQP_DEAD_TOPIC, 1, "disk")).await?;
         let settings = [(DELIVERIES, "-1"), (SINGLE_ACTIVE, "true")]
             .map(|(key, value)| (key.to_owned(), value.to_owned()));
-        Ok(declared::create(&self.shard, self.as_node(topic), BTreeMap::new(), map_of(settings)).await?)
+        let settings = settings.into_iter().collect_cold();
+        Ok(declared::create(&self.shard, self.as_node(topic), BTreeMap::new(), settings).await?)
     }
 }
 
@@ -201,7 +202,8 @@ fn settings_of_group(options: &Options) -> (BTreeMap<String, String>, BTreeMap<S
         (TTL_HEADER, EXPIRATION.to_owned()),
     ];
     let wanted = wanted.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
-    (map_of(wanted), map_of(usual.map(|(key, value)| (key.to_owned(), value))))
+    let usual = usual.into_iter().map(|(key, value)| (key.to_owned(), value));
+    (wanted.collect_cold(), usual.collect_cold())
 }
 
 impl RoutingContext<'_> {

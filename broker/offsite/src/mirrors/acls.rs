@@ -12,7 +12,7 @@ use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::access_changes::{check_new_rule, store};
 use ringlog_kafka::Code;
 use ringlog_kafka::messages::{DescribeAclsRequest, DescribeAclsResponse};
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_security::access::{Key, Operation, Pattern, Permission, ResourceKind, Rule};
 
 use super::definition::pattern;
@@ -45,8 +45,9 @@ pub async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
     check(found.error_code)
         .map_err(|why| format!("{why}; allow Describe on its cluster, or use --acls off"))?;
     let wanted = wanted(run, &found)?;
-    let own = shard
-        .with_settings(ByBroker, |settings| set_of(settings.under(&prefix).map(|(key, _)| key.to_owned())));
+    let own = shard.with_settings(ByBroker, |settings| {
+        settings.under(&prefix).map(|(key, _)| key.to_owned()).collect_cold::<BTreeSet<_>>()
+    });
     let added = shard
         .decider()
         .with_access(|present| Vec::from_iter(wanted.iter().filter(|key| !present.contains_key(*key))));
@@ -81,7 +82,7 @@ pub async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
 fn wanted(run: &Run, found: &DescribeAclsResponse) -> Result<BTreeSet<String>, String> {
     let topics = run.topics();
     let groups = pattern(&run.mirror.spec.groups)?;
-    let names = set_of(topics.iter().map(|topic| topic.name.as_str()));
+    let names: BTreeSet<_> = topics.iter().map(|topic| topic.name.as_str()).collect_cold();
     let is_wanted = |rule: &Rule| match rule.resource {
         ResourceKind::Topic if rule.name == "*" => !names.is_empty(),
         ResourceKind::Topic => names.range(rule.name.as_str()..).next().is_some_and(|name| rule.covers(name)),
@@ -108,7 +109,7 @@ fn wanted(run: &Run, found: &DescribeAclsResponse) -> Result<BTreeSet<String>, S
     let keys = rules
         .filter(|rule| is_wanted(rule) && check_new_rule(rule).is_ok())
         .map(|rule| Key::Rule(rule).remove().0);
-    let keys = set_of(keys.filter(|key| Key::read(key).is_ok()));
+    let keys: BTreeSet<_> = keys.filter(|key| Key::read(key).is_ok()).collect_cold();
     let sizes = || keys.iter().map(String::len);
     if sizes().sum::<usize>() > MAX_MIRRORED_ACL_BYTES || sizes().any(|bytes| bytes > MAX_ACCESS_ENTRY_BYTES)
     {

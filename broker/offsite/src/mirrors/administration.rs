@@ -1,5 +1,6 @@
 //! The requests of operators for mirrors. They run on the controller's shard.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::{MAX_MIRRORS, SOURCE_WITHIN};
@@ -15,7 +16,7 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{
     MirrorAction, MirrorSpec, MirrorStage, MirrorState, MirroredPartition, MirroredTopic,
 };
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{boxed, timeout};
 use ringlog_replication::levels;
 
@@ -157,7 +158,7 @@ async fn created(shard: &Shard, name: &str, spec: MirrorSpec) -> Result<Mirror, 
 async fn tried(shard: &Shard, mirror: Mirror, is_new: bool) -> Result<Mirror, TopicError> {
     check(&mirror.name, &mirror.spec).map_err(TopicError::Config)?;
     if shard.replicas().is_none() {
-        check_alone(&map_of(mirror.spec.settings.iter().cloned()))?;
+        check_alone(&mirror.spec.settings.iter().cloned().collect_cold::<BTreeMap<_, _>>())?;
     }
     let mut source = Source::new(shard, &mirror);
     let planned =

@@ -1,5 +1,6 @@
 //! A mirror as the settings of the cluster have it.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use regex::Regex;
@@ -11,7 +12,7 @@ use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::shard::entries::{Entry, Keys, Parsed, Table, Unreadable};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{MirrorSpec, MirrorStage};
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::cluster::settings::{MIRRORS, mirror_key};
 use serde::{Deserialize, Serialize};
 
@@ -145,7 +146,7 @@ pub fn check(name: &str, spec: &MirrorSpec) -> Result<(), String> {
         );
     }
     pattern(&spec.topics).and(pattern(&spec.groups))?;
-    let settings = map_of(spec.settings.iter().cloned());
+    let settings: BTreeMap<_, _> = spec.settings.iter().cloned().collect_cold();
     if let Some(key) = settings.keys().find(|key| is_of_mirror(key)) {
         return Err(format!("the mirror sets `{key}` itself"));
     }

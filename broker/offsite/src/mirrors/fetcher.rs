@@ -1,7 +1,7 @@
 //! The part of a mirror that each shard runs: it finds the partitions that it leads, and sends one fetch at a
 //! time to each broker of the source, for all of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use ringlog_kafka::messages::{BrokerId, FetchRequest, ListOffsetsRequest, TopicN
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, Uuid};
 use ringlog_protocol::messages::MirrorStage;
-use ringlog_reactor::cold::{map_of, set_of};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{Instant, Task, now, sleep, spawn, timeout, yield_now};
 
 use super::copy::{Copy, Fetched, SourceLeader};
@@ -104,12 +104,14 @@ pub async fn find_leaders(run: Rc<Run>) {
         let is_due = looked_at.is_none_or(|at| now() - at >= MIRROR_LOOKS_EVERY);
         if copies.iter().any(|copy| copy.needs_leader() || is_due && copy.leader().is_some()) {
             looked_at = Some(now());
-            let names = set_of(copies.iter().map(|copy| copy.topic.name.as_str()));
+            let names: BTreeSet<_> = copies.iter().map(|copy| copy.topic.name.as_str()).collect_cold();
             match source.metadata(Some(names.into_iter().collect())).await {
                 Ok(found) => {
-                    let by_name = map_of(
-                        found.topics.iter().filter_map(|topic| Some((topic.name.as_ref()?.as_str(), topic))),
-                    );
+                    let by_name: BTreeMap<_, _> = found
+                        .topics
+                        .iter()
+                        .filter_map(|topic| Some((topic.name.as_ref()?.as_str(), topic)))
+                        .collect_cold();
                     copies
                         .iter()
                         .for_each(|copy| note_leader(copy, by_name.get(copy.topic.name.as_str()).copied()));
@@ -118,7 +120,9 @@ pub async fn find_leaders(run: Rc<Run>) {
             }
         }
         fetchers.retain(|_, task| !task.is_finished());
-        for broker in set_of(copies.iter().filter_map(|copy| Some(copy.leader()?.broker))) {
+        let leaders: BTreeSet<_> =
+            copies.iter().filter_map(|copy| Some(copy.leader()?.broker)).collect_cold();
+        for broker in leaders {
             let Some(address) = source.brokers.get(&broker) else { continue };
             // Two tasks must never write to one log, so the task for a new address waits for the end of the
             // old task.
@@ -234,9 +238,10 @@ async fn fetch(
     check(reply.error_code)?;
     // Without this wait, followers would fall back until they leave the in-sync set.
     let _committed_or_elapsed = timeout(MIRROR_RETRY_AFTER, committed(std::mem::take(uncommitted))).await;
-    let mut open = map_of(
-        asked.iter().map(|one| ((key(&one.copy.topic.name, one.leader.topic), one.copy.partition()), one)),
-    );
+    let mut open: BTreeMap<_, _> = asked
+        .iter()
+        .map(|one| ((key(&one.copy.topic.name, one.leader.topic), one.copy.partition()), one))
+        .collect_cold();
     let mut out_of_range = Vec::new();
     for topic in reply.responses {
         for found in topic.partitions {

@@ -24,7 +24,7 @@ use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
 use ringlog_kafka::messages::{ListGroupsRequest, OffsetFetchRequest};
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::MirrorStage;
-use ringlog_reactor::cold::{map_of, set_of};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{sleep, wall_clock_ms};
 use ringlog_storage::PartitionId;
 
@@ -82,7 +82,7 @@ pub async fn follow(run: Rc<Run>) {
         let all = all.flat_map(|topic| {
             (0..topic.partitions).map(move |partition| PartitionId { topic: topic.id, partition })
         });
-        let logs = set_of(all.filter(|id| !is_elsewhere(&run.shard, *id)));
+        let logs: BTreeSet<_> = all.filter(|id| !is_elsewhere(&run.shard, *id)).collect_cold();
         let (found, mut problems) = read(&run, &mut source, &logs).await;
         let groups_before = before.as_ref().map(|before: &Found| &before.groups);
         problems.extend(store(&run, &found.groups, groups_before, &mut stored).await);
@@ -130,7 +130,7 @@ async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (
                     .filter(|copy| is_recreated(copy, topic.topic_id))
                     .map(|copy| copy.id)
             };
-            let recreated = set_of(known.topics.iter().filter_map(recreated));
+            let recreated: BTreeSet<_> = known.topics.iter().filter_map(recreated).collect_cold();
             found
                 .groups
                 .values_mut()
@@ -208,7 +208,7 @@ async fn read_at(
 async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mut ByGroup) -> Vec<String> {
     stored.retain(|name, _| found.contains_key(name));
     let changed = Vec::from_iter(found.iter().filter(|(name, offsets)| stored.get(*name) != Some(offsets)));
-    let ids = set_of(changed.iter().flat_map(|(_, offsets)| offsets.keys().copied()));
+    let ids: BTreeSet<_> = changed.iter().flat_map(|(_, offsets)| offsets.keys().copied()).collect_cold();
     let ends = ends(ByBroker, &run.shard, ids.into_iter()).await;
     let mut problems = Vec::new();
     for (name, offsets) in changed.into_iter().take_while(|_| run.is_current()) {
@@ -216,7 +216,7 @@ async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mu
             let end = *ends.get(id)?;
             Some((*id, (end.min(*offset), metadata.clone())))
         };
-        let new = map_of(offsets.iter().filter_map(within_copy));
+        let new: BTreeMap<_, _> = offsets.iter().filter_map(within_copy).collect_cold();
         let is_complete = new.len() == offsets.len();
         let is_renewed = |id: &PartitionId| {
             before.and_then(|all| all.get(name)?.get(id)).is_some_and(|old| *old != offsets[id])
@@ -241,7 +241,7 @@ async fn store_one(
     let place = |id: &PartitionId| {
         Some((run.shard.topics().borrow().find(id.topic)?.name.clone(), id.partition as i32))
     };
-    let renewed = set_of(offsets.keys().filter(|id| is_renewed(id)).filter_map(place));
+    let renewed: BTreeSet<_> = offsets.keys().filter(|id| is_renewed(id)).filter_map(place).collect_cold();
     let committed = |(id, (offset, metadata)): (&PartitionId, &(i64, String))| {
         let place = place(id)?;
         let topic = uuid_of(id.topic);

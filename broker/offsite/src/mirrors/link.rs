@@ -11,7 +11,7 @@ use ringlog_kafka::Code;
 use ringlog_kafka::client::{checked_reply, request_of};
 use ringlog_kafka::messages::{ApiKey, ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 use ringlog_kafka::protocol::Request;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{Workers, timeout};
 use ringlog_security::sasl::{Mechanism, scram};
 
@@ -56,8 +56,11 @@ impl Link {
             let known = link.ask(0..=0, ApiVersionsRequest::default()).await.map_err(|why| {
                 format!("{why}; is this its port for Kafka's clients, and does it need TLS or a client certificate (--properties)?")
             })?;
-            link.versions =
-                map_of(known.api_keys.iter().map(|one| (one.api_key, one.min_version..=one.max_version)));
+            link.versions = known
+                .api_keys
+                .iter()
+                .map(|one| (one.api_key, one.min_version..=one.max_version))
+                .collect_cold();
             if let Some(login) = &entry.login {
                 link.log_in(login)
                     .await

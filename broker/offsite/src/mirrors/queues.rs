@@ -5,7 +5,7 @@
 //! source was last asked. The leader of the partition ensures the former. Tested by
 //! `a_queue_goes_on_after_a_lost_source_and_skips_no_job`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use ringlog_broker_base::limits::MIRRORED_GROUPS_AT_ONCE;
@@ -18,7 +18,7 @@ use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use ringlog_kafka::messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup;
 use ringlog_kafka::messages::{DescribeConfigsRequest, DescribeShareGroupOffsetsRequest, GroupId};
-use ringlog_reactor::cold::{map_of, set_of};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_storage::PartitionId;
 
 use super::link::{Link, check};
@@ -83,7 +83,7 @@ pub async fn read_at(
             let set = result.configs.iter().filter(|one| one.config_source == SET_FOR_GROUP);
             let set = set.filter_map(|one| Some((one.name.to_string(), one.value.as_ref()?.to_string())));
             if let Some(queues) = found.get_mut(name).filter(|_| read.is_ok()) {
-                queues.settings = Some(map_of(set));
+                queues.settings = Some(set.collect_cold());
             }
             outcome = outcome.and(read.map_err(|why| format!("the settings of queue `{name}`: {why}")));
         }
@@ -127,7 +127,7 @@ pub async fn store(run: &Run, found: &QueuesByGroup) -> Vec<String> {
 async fn store_one(run: &Run, name: &str, queues: &SourceQueues) -> Result<(), QueueError> {
     let shard = &run.shard;
     let is_new = !shard.groups().borrow().has_queue(name);
-    let topics = set_of(queues.starts.keys().map(|id| id.topic));
+    let topics: BTreeSet<_> = queues.starts.keys().map(|id| id.topic).collect_cold();
     copied::create(ByBroker, shard, name, topics.into_iter().collect()).await?;
     let configure = async || match &queues.settings {
         Some(settings) => copied::configure(ByBroker, shard, name, settings.clone()).await,

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::boxed;
-use ringlog_reactor::cold::{map_of, set_of};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::report::NodeRequest;
 
 use super::definition::Mirror;
@@ -59,10 +59,13 @@ impl Reports {
 
     /// The progress of each partition, by the id of the topic and the number of the partition.
     pub fn partitions<'a>(&'a self, mirror: &'a Mirror) -> BTreeMap<(u64, u32), &'a PartitionProgress> {
-        map_of(self.of(mirror).flat_map(|one| &one.partitions).map(|one| ((one.topic, one.partition), one)))
+        self.of(mirror)
+            .flat_map(|one| &one.partitions)
+            .map(|one| ((one.topic, one.partition), one))
+            .collect_cold()
     }
 
     pub fn problems<'a>(&'a self, mirror: &'a Mirror) -> BTreeSet<&'a String> {
-        set_of(self.of(mirror).flat_map(|one| &one.problems))
+        self.of(mirror).flat_map(|one| &one.problems).collect_cold()
     }
 }

@@ -8,7 +8,7 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::metadata_request::MetadataRequestTopic;
 use ringlog_kafka::messages::{MetadataRequest, MetadataResponse, TopicName};
 use ringlog_kafka::reply::text;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 
 use super::definition::Mirror;
 use super::link::Link;
@@ -111,7 +111,7 @@ impl Source {
                 NodeAddress::new(one.host.trim_matches(['[', ']']), one.port.try_into().ok()?),
             ))
         };
-        self.brokers = map_of(found.brokers.iter().filter_map(address));
+        self.brokers = found.brokers.iter().filter_map(address).collect_cold();
         Ok(found)
     }
 }

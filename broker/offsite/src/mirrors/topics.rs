@@ -19,7 +19,7 @@ use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
 use ringlog_kafka::reply::text;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::yield_now;
 use ringlog_storage::PartitionId;
 
@@ -113,7 +113,8 @@ impl Plan {
         keep_copied_queues(&mut wanted, mirror)?;
         wanted.extend(mirror.spec.settings.iter().cloned());
         let Some(here) = named(shard, &name) else {
-            let config = map_of(differing(&Settings::new(), wanted, mirror).chain(marks));
+            let config: BTreeMap<_, _> =
+                differing(&Settings::new(), wanted, mirror).chain(marks).collect_cold();
             self.create.push(NewTopic { name, partitions, config, nodes: Vec::new() });
             return Ok(());
         };
@@ -249,9 +250,9 @@ async fn settings_of(
         let settings = found.configs.iter().filter(|one| keys.contains(&one.name));
         let settings = settings
             .filter_map(|one| Some((one.name.to_string(), within_limits(&one.name, one.value.as_ref()?))));
-        (found.resource_name.to_string(), check(found.error_code).map(|()| map_of(settings)))
+        (found.resource_name.to_string(), check(found.error_code).map(|()| settings.collect_cold()))
     });
-    Ok(map_of(results))
+    Ok(results.collect_cold())
 }
 
 /// The nearest value that a topic can have here.

@@ -6,7 +6,7 @@
 //! Invariant: the next leader can go on at any offset, because each step looks at the end of the log. Tested
 //! by `a_restore_goes_on_whichever_nodes_and_calls_fail`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use ringlog_broker_engine::ops::owners::{led, logs_on, named};
 use ringlog_broker_engine::queues::snapshots;
 use ringlog_kafka::group_log::Committed;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, partition_of};
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{sleep, wall_clock_ms, yield_now};
 use ringlog_remote::bucket::Error;
@@ -167,7 +167,8 @@ impl<'a> Round<'a> {
         let is_compacted = |topic: &&ringlog_remote::point::Topic| {
             partition_config(&topic.config).is_ok_and(|config| config.compaction.is_some())
         };
-        let compacted = set_of(self.point.topics.iter().filter(is_compacted).map(|topic| topic.id));
+        let compacted: BTreeSet<_> =
+            self.point.topics.iter().filter(is_compacted).map(|topic| topic.id).collect_cold();
         let mut logs = BTreeMap::new();
         let mut rows = Vec::new();
         let mut complete = Vec::new();
@@ -182,7 +183,7 @@ impl<'a> Round<'a> {
             }
         }
         let mut failures = self.records(&logs).await;
-        let failed = set_of(failures.iter().map(|(id, _)| id.map(PartitionId::records)));
+        let failed: BTreeSet<_> = failures.iter().map(|(id, _)| id.map(PartitionId::records)).collect_cold();
         rows.retain(|(row, _)| !failed.contains(&None) && !failed.contains(&Some(row.id())));
         match self.finish(&rows, &logs).await {
             Ok(finished) => complete.extend(finished),

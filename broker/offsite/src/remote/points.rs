@@ -20,7 +20,7 @@ use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
-use ringlog_reactor::cold::{map_of, set_of};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{now, sleep, wall_clock_ms};
 use ringlog_remote::bucket::Error;
@@ -136,10 +136,10 @@ fn metadata(shard: &Shard) -> Point {
         .map(|(name, group)| (name.to_string(), serde_json::to_value(&**group).expect("it is plain data")));
     Point {
         topics: topics.collect(),
-        groups: map_of(groups),
+        groups: groups.collect_cold(),
         access: shard.decider().with_access(Clone::clone),
         routing: shard.with_settings(ByBroker, |all| {
-            map_of(all.under(ROUTING).map(|(key, value)| (key.to_owned(), value.clone())))
+            all.under(ROUTING).map(|(key, value)| (key.to_owned(), value.clone())).collect_cold()
         }),
         ..Point::default()
     }
@@ -190,7 +190,8 @@ async fn gather(
         let leads = |(partition, epoch): &(u32, i32)| {
             is_leader(shard, PartitionId { topic: groups.id, partition: *partition }, *epoch)
         };
-        let logs = set_of(coordinators.into_iter().filter(leads).map(|(partition, _)| partition));
+        let logs: BTreeSet<_> =
+            coordinators.into_iter().filter(leads).map(|(partition, _)| partition).collect_cold();
         gathered.offsets.extend(
             offsets.into_iter().filter(|(name, _)| logs.contains(&partition_of(name, groups.partitions))),
         );
@@ -209,7 +210,7 @@ async fn complete(
 ) -> Result<(), String> {
     let shard = &link.shard;
     let mut turn = Turn::default();
-    let counts = map_of(before.iter().map(|topic| (topic.id, topic.partitions)));
+    let counts: BTreeMap<_, _> = before.iter().map(|topic| (topic.id, topic.partitions)).collect_cold();
     let restoring = point.topics.extract_if(.., |topic| topic.config.contains_key(RESTORED_FROM)).count();
     let mut rows = BTreeMap::new();
     let mut missing = Vec::new();

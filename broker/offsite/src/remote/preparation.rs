@@ -4,7 +4,7 @@
 //! Invariant: a topic accepts clients only when all its partitions and the offsets of all groups are on
 //! stable storage. Tested by `a_lost_cluster_is_restored_with_its_offsets_groups_users_and_jobs`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ringlog_broker_base::metadata::group::{Group, Logs, QueueEntry, QueueStart};
@@ -20,7 +20,7 @@ use ringlog_broker_engine::ops::backlogs::ends;
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, is_of_gateways};
-use ringlog_reactor::cold::{map_of, set_of};
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_remote::point::{self, Point};
 use ringlog_replication::cluster::settings::ROUTING;
 use ringlog_replication::cluster::spread::{LEADER_RACKS, MIN_IN_SYNC_RACKS};
@@ -38,7 +38,7 @@ const MOST_EARLIER_IDS: usize = 8;
 /// The topics that are being restored, by the ids that they had at the point.
 pub fn unfinished(shard: &Shard) -> BTreeMap<u64, Arc<Topic>> {
     let source = |topic: Arc<Topic>| Some((topic.config.get(RESTORED_FROM)?.parse().ok()?, topic));
-    map_of(all_topics(shard).into_iter().filter_map(source))
+    all_topics(shard).into_iter().filter_map(source).collect_cold()
 }
 
 /// The topics that a restore creates.
@@ -103,8 +103,10 @@ async fn prepare(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), 
     let topics = unfinished(shard);
     let decider = shard.decider();
     let failed = |what: String| move |error: TopicError| format!("{what}: {error}");
-    let scheduled = set_of(point.share.rows.iter().filter(|row| row.schedule.is_some()).map(|row| row.topic));
-    let with_state = set_of(point.share.rows.iter().filter(|row| !row.state.is_empty()).map(|row| row.topic));
+    let scheduled: BTreeSet<_> =
+        point.share.rows.iter().filter(|row| row.schedule.is_some()).map(|row| row.topic).collect_cold();
+    let with_state: BTreeSet<_> =
+        point.share.rows.iter().filter(|row| !row.state.is_empty()).map(|row| row.topic).collect_cold();
     for (old, topic) in topics.iter().filter(|(old, _)| with_state.contains(old) || scheduled.contains(old)) {
         let logs = if scheduled.contains(old) { Logs::WithSchedule } else { Logs::WithState };
         decider.add_logs(topic.id, logs).await.map_err(failed(format!("topic `{}`", topic.name)))?;
@@ -215,7 +217,7 @@ async fn add_access_and_routing(
 pub fn left_of(topic: &Topic, restore: &Restore, reports: &[(u32, Report)]) -> u32 {
     let imported =
         reports.iter().map(|(_, report)| &report.imported).filter(|one| one.point_ms == restore.point.2);
-    let done = set_of(imported.filter_map(|one| one.partitions.get(&topic.id)).flatten());
+    let done: BTreeSet<_> = imported.filter_map(|one| one.partitions.get(&topic.id)).flatten().collect_cold();
     topic.partitions.saturating_sub(done.len() as u32)
 }
 
@@ -225,7 +227,7 @@ async fn open_complete(shard: &Shard, restore: &Restore) -> Result<bool, TopicEr
     let reports = reports(shard).await;
     let imported =
         reports.iter().map(|(_, report)| &report.imported).filter(|one| one.point_ms == restore.point.2);
-    let groups = set_of(imported.flat_map(|one| &one.groups));
+    let groups: BTreeSet<_> = imported.flat_map(|one| &one.groups).collect_cold();
     let has_offsets = named(shard, GROUPS_TOPIC).is_none_or(|topic| groups.len() as u32 == topic.partitions);
     let complete = topics.values().filter(|topic| has_offsets && left_of(topic, restore, &reports) == 0);
     let opened = Vec::from_iter(complete.map(|topic| Alteration {

@@ -14,7 +14,7 @@ use ringlog_broker_control::topic_checks::check_request;
 use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteReply, RestorePoint, RestoreSpec, StoreAddress};
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_remote::bucket::Error;
 use ringlog_remote::limits::POINTS_SEARCHED;
@@ -323,7 +323,7 @@ fn notes(
     (restore, point): (&Restore, &Point),
 ) -> Vec<String> {
     let new = new_topics(shard, restore, point);
-    let old = map_of(point.topics.iter().map(|topic| (topic.id.to_string(), topic)));
+    let old: BTreeMap<_, _> = point.topics.iter().map(|topic| (topic.id.to_string(), topic)).collect_cold();
     let pairs = Vec::from_iter(new.iter().map(|new| (new, old[&new.config[RESTORED_FROM]])));
     let those = |message: &str, is_meant: &dyn Fn(&NewTopic, &Topic) -> bool| {
         about(pairs.iter().filter(|(new, old)| is_meant(new, old)).map(|(new, _)| &new.name), message)

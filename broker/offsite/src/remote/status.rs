@@ -13,7 +13,7 @@ use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteSpec, RemoteStatus, RemoteTopic, RestoreProgress, StoreAddress};
 use ringlog_reactor::boxed;
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_remote::address::Address;
 
 use super::entries::{Definition, Entry, LastPoint, Mode, Restore};
@@ -42,7 +42,8 @@ pub async fn describe(
     let shown = |message: &String| without_hidden_topics(message, may_see);
     let progress = |restore: Restore| {
         let topics = unfinished(shard);
-        let obstacles = set_of(reports.iter().flat_map(|(_, report)| &report.imported.obstacles));
+        let obstacles: BTreeSet<_> =
+            reports.iter().flat_map(|(_, report)| &report.imported.obstacles).collect_cold();
         RestoreProgress {
             point_ms: restore.point.2,
             topics: topics.len() as u32,

@@ -7,13 +7,15 @@
 //!
 //! Tested by `a_store_that_cannot_work_is_refused_with_its_cause`.
 
+use std::collections::BTreeSet;
+
 use ringlog_broker_base::metadata::remote_config::{check_limits, is_copied, is_restorable};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::partition_config;
 use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteReply, RemoteSpec, StoreAddress};
-use ringlog_reactor::cold::set_of;
+use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::units::period;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_remote::address::Address;
@@ -236,7 +238,7 @@ async fn of_others(
 
 /// A sentence about some topics, if there are any.
 pub fn about<'a>(names: impl Iterator<Item = &'a String>, message: &str) -> Option<String> {
-    let names = Vec::from_iter(set_of(names.map(String::as_str)));
+    let names = Vec::from_iter(names.map(String::as_str).collect_cold::<BTreeSet<_>>());
     let (named, more) = names.split_at(names.len().min(NAMED_TOPICS));
     let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
     (!names.is_empty()).then(|| format!("{message}: {}{more}", named.join(", ")))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ringlog_reactor::cold::{ColdSort, map_of};
+use ringlog_reactor::cold::{ColdCollect, ColdSort};
 
 use super::usage::{Scales, Usage};
 use crate::cluster::spread::min_racks;
@@ -91,7 +91,7 @@ impl<'a> Loads<'a> {
             replicas: Count::new(node),
             successors: BTreeMap::new(),
         };
-        let of = map_of(candidates.map(|(id, node)| (*id, empty(node))));
+        let of: BTreeMap<_, _> = candidates.map(|(id, node)| (*id, empty(node))).collect_cold();
         let mut loads =
             Loads { cluster, scales: Scales::new(cluster, of.keys().copied(), usage), of, new: None };
         for (partition, known) in partitions {

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ringlog_reactor::cold::map_of;
+use ringlog_reactor::cold::ColdCollect;
 
 use crate::cluster::state::{Cluster, PartitionId};
 use crate::quorum::voter::NodeId;
@@ -95,7 +95,7 @@ impl Usage {
         let disks =
             now.disks.iter().map(|(node, disk)| (*node, Disk { size: size(node, disk), ..disk.clone() }));
         Usage {
-            disks: map_of(disks),
+            disks: disks.collect_cold(),
             weights: self.weights.clone(),
             pinned: self.pinned.clone(),
             bands: self.bands,
@@ -152,7 +152,7 @@ impl<'a> Scales<'a> {
             usage.weights.values().fold(0, |sum: i64, weight| sum.saturating_add(weight.amounts()[at]))
         };
         let light = std::array::from_fn(|at| sum(at) / cluster.partitions.len().max(1) as i64 / LIGHT);
-        Scales { usage, of: map_of(nodes.map(scale)), light }
+        Scales { usage, of: nodes.map(scale).collect_cold(), light }
     }
 
     /// All replicas were added, so the fair shares are known.
