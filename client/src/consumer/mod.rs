@@ -146,7 +146,8 @@ impl ConsumerBuilder {
         let name = Arc::clone(&topic);
         let own = commands.clone();
         let opening = commands.request(|engine, reply| async move {
-            reply.send(engine.open_consumer(name, plan, own).await);
+            let opened = engine.open_consumer(name, plan).await;
+            reply.send(opened.map(|(opened, topic_id)| (own.into_endpoint(opened), topic_id)));
         });
         let (endpoint, topic_id) = opening.await?;
         Ok(Consumer { reader: Reader::new(Arc::new(endpoint), None), topic, topic_id })

@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use super::Engine;
 use super::doorbell::{Doorbell, EndpointId, Shared};
+use super::engine::{Engine, Opened};
 use super::pool::Pool;
 use super::runtime::EventLoop;
 use crate::block_on;
@@ -112,6 +112,12 @@ impl CommandSender {
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
         self.request(|engine, reply| async move { reply.send(work(Arc::clone(&engine.pool)).await) }).await
+    }
+
+    /// The application's end of a new producer or consumer. The task that opens it must call this, so that a
+    /// reply that nobody takes closes it.
+    pub fn into_endpoint<S: Shared>(self, (id, shared): Opened<S>) -> Endpoint<S> {
+        Endpoint { id, commands: self, shared }
     }
 
     /// Asks the driver to check an endpoint's shared state. False: the driver has ended.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use ringlog_protocol::messages::TopicMetadata;
 
 use super::consumers::ConsumerEntry;
-use super::{EndpointEntry, Engine, ProducerEntry};
+use super::engine::{EndpointEntry, Engine, ProducerEntry};
 use crate::limits::{TOPIC_KNOWN_WITHIN, TOPICS_CHECKED_EVERY};
 use crate::producer::topic_rules::BatchLimits;
 

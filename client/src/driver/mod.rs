@@ -1,8 +1,8 @@
 //! The driver: executes the application's commands, and runs the partition senders of producers and the
 //! subscriptions of consumers.
 //!
-//! A ring of the doorbell names an endpoint whose shared state has changed. The partition senders of a
-//! producer (`partition_sender`) then take batches and send them over the connection to the right shard
+//! A ring of the doorbell names an endpoint whose shared state has changed (`engine`). The partition
+//! senders of a producer (`partition_sender`) then take batches and send them to the right shard
 //! (`pool`, `connection`). What a connection receives completes those batches, or goes into a consumer's
 //! inbox (`subscription`). `runtime` is the thread or runtime that all this runs on.
 //!
@@ -22,6 +22,7 @@ pub(crate) mod control;
 pub(crate) mod coordinators;
 mod current;
 pub(crate) mod doorbell;
+pub(crate) mod engine;
 mod group_starts;
 mod growth;
 mod heartbeats;
@@ -52,42 +53,35 @@ mod window;
 pub(crate) mod worker;
 pub(crate) mod worker_link;
 
-use std::collections::BTreeMap;
-use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use ringlog_protocol::messages::{TransactionAction, TransactionReply, TransactionRequest};
-
-use crate::consumer::inbox::Inbox;
-use crate::consumer::plan::{ConsumerPlan, MemberPlan};
-use crate::error::{AdminError, ConnectError, ErrorCode, OpenError, Refusal};
-use crate::group::membership::Joined;
-use crate::limits;
-use crate::producer::accumulator::{Accumulator, ProducerSettings};
-use crate::producer::topic_rules::{BatchLimits, TopicRules};
+use crate::error::ConnectError;
 use crate::statistics::Counters;
-use command::{Command, CommandReceiver, CommandSender, Endpoint};
+use command::{Command, CommandReceiver, CommandSender};
 use config::DriverConfig;
-use consumers::ConsumerEntry;
-use coordinators::IsWanted;
-use doorbell::{Bell, Doorbell, EndpointId};
-use lock::Lock;
-use next_leader::{NextLeader, is_temporary};
-use notify::Notify;
-use partition_sender::PartitionSender;
-use pool::Pool;
-use runtime::{Place, Runtime, Task};
-use takeovers::Takeovers;
+use engine::Engine;
+use runtime::{Place, Runtime};
 
 /// Starts a driver. It ends when the last clone of the returned sender is dropped.
 pub(crate) fn start(place: Place, config: DriverConfig) -> Result<CommandSender, ConnectError> {
     let (mut commands, receiver) = CommandSender::new();
-    let serve = |runtime| async move { Engine::run(&runtime, config, receiver).await };
+    let serve = |runtime| run(runtime, config, receiver);
     commands.event_loop = runtime::start(place, serve)?;
     Ok(commands)
+}
+
+/// Runs until the last command sender is dropped and all remaining batches are sent or given up.
+async fn run(runtime: Arc<Runtime>, config: DriverConfig, commands: CommandReceiver) {
+    let reporting = runtime.spawn_cancellable(report(Arc::clone(&runtime), config.counters.clone()));
+    let engine = Engine::new(&runtime, config, &commands.doorbell);
+    let answering = runtime.spawn_cancellable(Arc::clone(&engine).answer_doorbell());
+    let watching = runtime.spawn_cancellable(Arc::clone(&engine).watch_topics());
+    while let Some(Command(start)) = commands.queue.recv().await {
+        runtime.spawn(start(Arc::clone(&engine)));
+    }
+    drop((answering, watching, reporting));
+    engine.finish().await;
 }
 
 /// Passes the statistics to the application's callback, if it has one.
@@ -97,300 +91,5 @@ async fn report(runtime: Arc<Runtime>, counters: Counters) {
         let statistics = counters.lock().clone();
         // The panic hook has reported a panic. Records must not fail because of a metric.
         let _ = catch_unwind(AssertUnwindSafe(|| callback(&statistics)));
-    }
-}
-
-/// The state of a driver. Each [`Command`] gets it.
-pub(crate) struct Engine {
-    runtime: Arc<Runtime>,
-    pub pool: Arc<Pool>,
-    counters: Counters,
-    endpoints: Lock<BTreeMap<EndpointId, EndpointEntry>>,
-    last_endpoint: AtomicU64,
-    doorbell: Arc<Doorbell>,
-    /// Empty between calls; kept for its memory.
-    dirty: Lock<Vec<u32>>,
-    /// Notified when an endpoint is removed.
-    removed: Notify,
-    takeovers: Takeovers,
-}
-
-enum EndpointEntry {
-    Producer(ProducerEntry),
-    Consumer(ConsumerEntry),
-}
-
-struct ProducerEntry {
-    shared: Arc<Accumulator>,
-    bell: Bell,
-    /// By partition; each is created when it is first needed.
-    senders: Vec<Option<(Arc<PartitionSender>, Task)>>,
-    retiring: bool,
-    /// The largest batch of any topic.
-    broker_limit: usize,
-}
-
-impl Engine {
-    /// Runs until the last command sender is dropped and all remaining batches are sent or given up.
-    async fn run(runtime: &Arc<Runtime>, config: DriverConfig, commands: CommandReceiver) {
-        let reporting = runtime.spawn_cancellable(report(Arc::clone(runtime), config.counters.clone()));
-        let engine = Arc::new(Self {
-            runtime: Arc::clone(runtime),
-            counters: config.counters.clone(),
-            pool: Pool::new(Arc::clone(runtime), config),
-            endpoints: Lock::default(),
-            last_endpoint: AtomicU64::new(0),
-            doorbell: Arc::clone(&commands.doorbell),
-            dirty: Lock::default(),
-            removed: Notify::new(),
-            takeovers: Takeovers::default(),
-        });
-        let answering = Arc::clone(&engine);
-        let doorbell = Arc::clone(&commands.doorbell);
-        let answering = runtime.spawn_cancellable(async move { answering.answer_doorbell(&doorbell).await });
-        let watching = runtime.spawn_cancellable(Arc::clone(&engine).watch_topics());
-        while let Some(Command(start)) = commands.queue.recv().await {
-            runtime.spawn(start(Arc::clone(&engine)));
-        }
-        drop((answering, watching, reporting));
-        // Endpoints that were dropped have rung; nothing else reads those rings now.
-        engine.answer_all(&commands.doorbell, &mut Vec::new());
-        engine.shut_down();
-        loop {
-            let removed = engine.removed.notified();
-            if engine.endpoints.lock().is_empty() {
-                break;
-            }
-            removed.await;
-        }
-        engine.pool.close();
-    }
-
-    /// Asks the broker that has a transactional id.
-    pub async fn transact(
-        &self,
-        ask: &TransactionRequest,
-        is_wanted: &IsWanted<'_>,
-    ) -> Result<TransactionReply, AdminError> {
-        match ask.action {
-            TransactionAction::Begin { .. } => {
-                self.takeovers
-                    .in_turn(ask.id.clone(), coordinators::transact(&self.pool, ask, is_wanted))
-                    .await
-            }
-            _ => coordinators::transact(&self.pool, ask, &|| true).await,
-        }
-    }
-
-    /// A producer with a `name` keeps it over restarts.
-    pub async fn open_producer(
-        &self,
-        topic: Arc<str>,
-        mut settings: ProducerSettings,
-        name: Option<Arc<str>>,
-        commands: CommandSender,
-    ) -> Result<Endpoint<Accumulator>, OpenError> {
-        if let Some(name) = name {
-            let key = format!("{topic}/{name}");
-            settings.identity = self.takeovers.in_turn(key, named::begin(&self.pool, &topic, name)).await?;
-        }
-        // Each transaction builds its producers when it sends, which waits for a broker like its commit.
-        // A producer for many topics does so too, for as long as its record may take.
-        let limit = settings
-            .budget
-            .as_ref()
-            .map(|_| settings.delivery_timeout.min(Duration::from_secs(u32::MAX.into())));
-        let is_transaction = settings.identity.transaction().is_some();
-        let patience = if is_transaction { limits::COORDINATOR_WITHIN } else { limit.unwrap_or_default() };
-        let finding = async {
-            let mut next_leader = NextLeader::within(patience);
-            loop {
-                let found = async {
-                    let known = self.pool.fresh_topic(&topic).await?;
-                    Ok((known, self.pool.connection(None).await?.max_batch_bytes()))
-                };
-                match found.await {
-                    Err(error)
-                        if is_temporary(&self.pool, &error) && next_leader.wait(&self.pool, &topic).await => {
-                    }
-                    found => break found,
-                }
-            }
-        };
-        let (known, broker_limit) = match limit {
-            None => finding.await?,
-            Some(limit) => self.runtime.timeout(limit, finding).await.unwrap_or_else(|_| {
-                let reason = format!("no broker has described topic `{topic}` within the delivery time-out");
-                Err(Refusal { retryable: true, ..Refusal::by_client(ErrorCode::NotLeader, reason) }.into())
-            })?,
-        };
-        if settings.is_scheduled {
-            queues::add_schedule(&self.pool, &topic).await?;
-        }
-        let limits = BatchLimits::of(&known, broker_limit);
-        settings.rules = TopicRules::of(&known);
-        // The topic may have got more partitions since the identity was made.
-        let most = settings.identity.most_partitions().unwrap_or(u32::MAX);
-        let partitions = most.min(known.partitions.len() as u32);
-        let sticky = (crate::platform::random_u64() % u64::from(partitions.max(1))) as u32;
-        let counters = self.counters.clone();
-        let shared = Accumulator::new(topic, known.id, partitions, settings, limits, sticky, counters);
-        let senders = (0..partitions).map(|_| None).collect();
-        let producer = |id| ProducerEntry {
-            shared: Arc::clone(&shared),
-            bell: Bell { id, doorbell: Arc::clone(&self.doorbell) },
-            senders,
-            broker_limit,
-            retiring: false,
-        };
-        let id =
-            self.register(shared.settings.budget.is_none(), |id| EndpointEntry::Producer(producer(id)))?;
-        Ok(Endpoint { id, commands, shared })
-    }
-
-    /// Also returns the id of the topic.
-    pub async fn open_consumer(
-        &self,
-        topic: Arc<str>,
-        plan: ConsumerPlan,
-        commands: CommandSender,
-    ) -> Result<(Endpoint<Inbox>, u64), OpenError> {
-        let checked = consumers::Checked::of(&self.pool, topic, plan).await?;
-        let endpoint = self.register_consumer(checked.entry(), commands)?;
-        Ok((endpoint, checked.start(&self.pool).await))
-    }
-
-    /// Joins a consumer group.
-    pub async fn join(
-        &self,
-        plan: MemberPlan,
-        commands: CommandSender,
-    ) -> Result<(Endpoint<Inbox>, Joined), AdminError> {
-        let joined = members::enter(&self.pool, plan).await?;
-        let entry = ConsumerEntry { inbox: Arc::clone(&joined.0.inbox), next: None };
-        let endpoint = self
-            .register_consumer(entry, commands)
-            .map_err(|error| Refusal::by_client(ErrorCode::Overloaded, error))?;
-        Ok((endpoint, joined))
-    }
-
-    fn register_consumer(
-        &self,
-        entry: ConsumerEntry,
-        commands: CommandSender,
-    ) -> Result<Endpoint<Inbox>, OpenError> {
-        let shared = Arc::clone(&entry.inbox);
-        Ok(Endpoint { id: self.register(true, |_| EndpointEntry::Consumer(entry))?, commands, shared })
-    }
-
-    fn register(
-        &self,
-        is_counted: bool,
-        endpoint: impl FnOnce(EndpointId) -> EndpointEntry,
-    ) -> Result<EndpointId, OpenError> {
-        let mut endpoints = self.endpoints.lock();
-        let limit = limits::MAX_ENDPOINTS;
-        let is_full = endpoints.len() >= limit;
-        if is_counted && is_full && endpoints.values().filter(|one| one.is_counted()).count() >= limit {
-            return Err(OpenError::TooManyEndpoints { limit });
-        }
-        let id = self.last_endpoint.fetch_add(1, Ordering::Relaxed) + 1;
-        endpoints.insert(id, endpoint(id));
-        Ok(id)
-    }
-
-    async fn answer_doorbell(self: &Arc<Self>, doorbell: &Doorbell) {
-        let mut rung = Vec::new();
-        loop {
-            poll_fn(|context| doorbell.poll_rung(context)).await;
-            self.answer_all(doorbell, &mut rung);
-        }
-    }
-
-    fn answer_all(self: &Arc<Self>, doorbell: &Doorbell, rung: &mut Vec<EndpointId>) {
-        doorbell.take_rung(rung);
-        rung.drain(..).for_each(|id| self.answer(id));
-    }
-
-    /// The shared state of an endpoint has changed.
-    fn answer(self: &Arc<Self>, id: EndpointId) {
-        let mut endpoints = self.endpoints.lock();
-        match endpoints.get_mut(&id) {
-            Some(EndpointEntry::Producer(producer)) => {
-                let mut dirty = self.dirty.lock();
-                producer.shared.take_dirty(&mut dirty);
-                for partition in dirty.drain(..) {
-                    producer.wake(partition, &self.runtime, &self.pool);
-                }
-                if producer.shared.is_orphaned() {
-                    self.retire_orphan(id, producer);
-                }
-            }
-            // A consumer rings only when it is dropped.
-            Some(EndpointEntry::Consumer(_)) => {
-                endpoints.remove(&id);
-                self.removed.notify_all();
-            }
-            // An endpoint that was closed and is then dropped rings once more.
-            None => {}
-        }
-    }
-
-    /// The application has dropped all endpoints. Producers with unsent batches get a limited time to send
-    /// them.
-    fn shut_down(self: &Arc<Self>) {
-        let mut endpoints = self.endpoints.lock();
-        endpoints.retain(|_, endpoint| matches!(endpoint, EndpointEntry::Producer(_)));
-        for (id, endpoint) in endpoints.iter_mut() {
-            if let EndpointEntry::Producer(producer) = endpoint {
-                self.retire_orphan(*id, producer);
-            }
-        }
-    }
-
-    fn retire_orphan(self: &Arc<Self>, id: EndpointId, producer: &mut ProducerEntry) {
-        if !std::mem::replace(&mut producer.retiring, true) {
-            let engine = Arc::clone(self);
-            self.runtime.spawn(async move { engine.retire(id, limits::DROP_GRACE).await });
-        }
-    }
-
-    /// Waits until a closed producer has its last ack. At the deadline it gives up the batches that are left.
-    pub async fn retire(&self, id: EndpointId, deadline: Duration) {
-        let shared = match self.endpoints.lock().get(&id) {
-            Some(EndpointEntry::Producer(producer)) => Arc::clone(&producer.shared),
-            _ => return,
-        };
-        let (mark, _) = shared.begin_flush();
-        let _ = self.runtime.timeout(deadline, shared.flushed(mark)).await;
-        let removed = self.endpoints.lock().remove(&id);
-        drop(removed);
-        self.removed.notify_all();
-    }
-}
-
-impl EndpointEntry {
-    /// Whether the endpoint counts for the limit of endpoints. The topics of a `MultiProducer` do not: they
-    /// have no budget of their own.
-    fn is_counted(&self) -> bool {
-        !matches!(self, Self::Producer(producer) if producer.shared.settings.budget.is_some())
-    }
-}
-
-impl ProducerEntry {
-    fn wake(&mut self, partition: u32, runtime: &Runtime, pool: &Arc<Pool>) {
-        let (sender, _) = self.senders[partition as usize].get_or_insert_with(|| {
-            let sender = PartitionSender::new(Arc::clone(&self.shared), partition, self.bell.clone());
-            let task = runtime.spawn_cancellable(Arc::clone(&sender).run(Arc::clone(pool)));
-            (sender, task)
-        });
-        sender.wake();
-    }
-}
-
-impl Drop for ProducerEntry {
-    fn drop(&mut self) {
-        self.senders.iter().flatten().for_each(|(sender, _)| sender.abandon());
-        self.shared.abandon();
     }
 }

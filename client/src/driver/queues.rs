@@ -13,7 +13,6 @@ use ringlog_protocol::frame::{GUEST, SOLE};
 use ringlog_protocol::messages::{Jobs, QueueAction, QueueReply, QueueRequest, Work};
 
 use super::backoff::Backoff;
-use super::command::CommandSender;
 use super::connection::{BatchReceiver, Connection, RequestError, unexpected_reply};
 use super::control::{self, too_old};
 use super::lock::Lock;
@@ -53,12 +52,12 @@ pub(super) async fn add_schedule(pool: &Arc<Pool>, topic: &str) -> Result<(), Ad
     ask(pool, &QueueRequest { group: String::new(), action }).await.map(drop)
 }
 
-/// Creates the queue if it is new, and starts a worker. `commands` keeps the driver running until the broker
-/// has the worker's last outcomes.
+/// Creates the queue if it is new, and starts a worker. `keep_alive` keeps the driver running until the
+/// broker has the worker's last outcomes.
 pub(crate) async fn open(
     pool: &Arc<Pool>,
     plan: WorkerPlan,
-    mut commands: CommandSender,
+    keep_alive: impl Send + 'static,
 ) -> Result<WorkerEnd, AdminError> {
     let topic = pool.fresh_topic(&plan.topic).await?;
     if plan.steering.is_none() {
@@ -68,11 +67,9 @@ pub(crate) async fn open(
     let worker = Worker::new(&plan, topic.partitions.len());
     let source =
         Arc::new(Source { pool: Arc::clone(pool), worker: Arc::clone(&worker), topic_id: topic.id, plan });
-    // The event loop owns this task, so the task must not own the loop.
-    commands.event_loop = None;
     pool.runtime.spawn(async move {
         source.link_all(topic.partitions.len() as u32).await;
-        drop(commands);
+        drop(keep_alive);
     });
     Ok(WorkerEnd(worker))
 }

@@ -164,8 +164,10 @@ impl GroupBuilder {
         let is_from_end = plan.from == Position::End.into();
         plan.reset = reset.unwrap_or(if is_from_end { OffsetReset::Latest } else { OffsetReset::Earliest });
         let own = commands.clone();
-        let (endpoint, joined) =
-            commands.request(|engine, reply| async move { reply.send(engine.join(plan, own).await) }).await?;
+        let joining = commands.request(|engine, reply| async move {
+            reply.send(engine.join(plan).await.map(|(opened, joined)| (own.into_endpoint(opened), joined)));
+        });
+        let (endpoint, joined) = joining.await?;
         Ok(GroupConsumer::new(Reader::new(Arc::new(endpoint), None), joined))
     }
 }

@@ -195,7 +195,8 @@ impl ProducerBuilder {
         let Self { commands, topic, settings, name, .. } = self;
         let own = commands.clone();
         let opening = commands.request(|engine, reply| async move {
-            reply.send(engine.open_producer(topic, settings, name, own).await);
+            let opened = engine.open_producer(topic, settings, name).await;
+            reply.send(opened.map(|opened| own.into_endpoint(opened)));
         });
         Ok(Producer { endpoint: Arc::new(opening.await?) })
     }

@@ -105,7 +105,9 @@ pub struct Queue {
 impl Queue {
     #[boxed_lazily(Send + Sync)]
     pub(super) async fn open(commands: CommandSender, plan: WorkerPlan) -> Result<Queue, AdminError> {
-        let own = commands.clone();
+        let mut own = commands.clone();
+        // The event loop owns the worker's task, so that task must not own the loop.
+        own.event_loop = None;
         let end = commands.call(|pool| async move { queues::open(&pool, plan, own).await }).await?;
         Ok(Queue {
             shared: Arc::new(Shared { worker: Arc::clone(&end.0), commands, later: Lock::default() }),
