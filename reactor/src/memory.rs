@@ -22,6 +22,18 @@ pub fn give_back_freed_aside() {
     }
 }
 
+/// Lets the allocator keep all freed memory of this process. Simulated machines start thousands of times, and
+/// the page faults of their fresh buffers would take a quarter of the time.
+pub fn keep_freed() {
+    #[cfg(target_env = "gnu")]
+    for (setting, bytes) in
+        [(libc::M_MMAP_THRESHOLD, 32 << 20), (libc::M_TRIM_THRESHOLD, 1 << 30), (libc::M_TOP_PAD, 64 << 20)]
+    {
+        // SAFETY: the function takes no pointer, and locks the allocator's settings.
+        unsafe { libc::mallopt(setting, bytes) };
+    }
+}
+
 fn trim() {
     #[cfg(target_env = "gnu")]
     // SAFETY: the function takes no pointer and can be called at any time from any thread.

@@ -43,6 +43,7 @@ use std::fmt;
 use std::future::Future;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
+use std::sync::Once;
 
 pub use disk::{DiskFaults, SimDisk};
 pub use host::Host;
@@ -67,6 +68,8 @@ impl Simulation {
 
     /// A world with one machine, which starts on an existing disk.
     pub fn with_disk(seed: u64, disk: SimDisk) -> Simulation {
+        static ALLOCATOR: Once = Once::new();
+        ALLOCATOR.call_once(ringlog_reactor::memory::keep_freed);
         let world = Rc::new(World::new(seed));
         let state = world.add_host("main", MAIN_IP, disk);
         Simulation { main: Host { world: Rc::clone(&world), state }, world }
