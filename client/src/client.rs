@@ -386,3 +386,18 @@ impl ClientBuilder {
         Ok(Client { commands, counters })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::panic::catch_unwind;
+
+    use super::*;
+
+    #[test]
+    fn a_builder_can_be_used_inside_of_catch_unwind() {
+        let builder = Client::builder().client_id("careful");
+        let whole = &builder;
+        assert_eq!(catch_unwind(move || whole.clone().client_id).unwrap(), "careful");
+        assert!(catch_unwind(move || drop(builder)).is_ok());
+    }
+}

@@ -16,6 +16,10 @@ pub enum Dialer {
     Core(Arc<dyn Fn(u32) -> on_core::Dialing + Send + Sync>),
 }
 
+// A builder may cross `catch_unwind`, and those of applications have no dialer.
+impl std::panic::UnwindSafe for Dialer {}
+impl std::panic::RefUnwindSafe for Dialer {}
+
 impl Dialer {
     /// What stands for the address of a node, also in errors.
     pub fn address_of(node: u32) -> String {
