@@ -25,6 +25,12 @@ const MOVED_AGAIN: &[(&str, &str)] = &[
     ("ringlog_broker_kafka::connection", "ringlog_broker_kafka_connection::connection"),
     ("ringlog_broker_kafka::handlers::metadata", "ringlog_broker_kafka_connection::handlers::metadata"),
 ];
+/// Modules that have a new name in the same parent, after those moves.
+const RENAMED: &[(&str, &str)] = &[
+    ("ringlog_broker_gateway::mqtt::chores", "ringlog_broker_gateway::mqtt::maintenance"),
+    ("ringlog_broker_offsite::mirrors::overseer", "ringlog_broker_offsite::mirrors::supervisor"),
+    ("ringlog_broker_offsite::remote::overseer", "ringlog_broker_offsite::remote::supervisor"),
+];
 
 /// Starts logging. Without [`VARIABLE`], `serve` logs what it does, and other subcommands log only problems.
 pub fn to_stderr(serves: bool) {
@@ -68,8 +74,8 @@ fn with_todays_modules(filter: &str) -> String {
     let in_crates = modules.fold(filter.to_owned(), |filter, (package, module)| {
         filter.replace(&format!("ringlog_broker::{module}"), &format!("ringlog_broker_{package}{module}"))
     });
-    let renamed =
-        MOVED_AGAIN.iter().fold(in_crates.clone(), |filter, (earlier, today)| filter.replace(earlier, today));
+    let changes = MOVED_AGAIN.iter().chain(RENAMED);
+    let renamed = changes.fold(in_crates.clone(), |filter, (earlier, today)| filter.replace(earlier, today));
     // Of two directives for one target the later one counts, so these come first.
     let mut directives = for_moved_parts(&in_crates);
     directives.push(renamed);
@@ -117,7 +123,31 @@ impl Write for LogLine {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::path::Path;
+
     use super::*;
+
+    /// The source of a module, if there is one.
+    fn source_of(module: &str) -> Option<String> {
+        let (name, path) = module.split_once("::").unwrap_or((module, ""));
+        let folder = name.strip_prefix("ringlog_").unwrap_or("broker").replace('_', "/");
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let module = root.join(folder).join("src").join(path.replace("::", "/"));
+        let top = if name == "ringlog" { "main.rs" } else { "lib.rs" };
+        let files = [module.with_extension("rs"), module.join("mod.rs"), module.join(top)];
+        files.iter().find_map(|file| fs::read_to_string(file).ok())
+    }
+
+    #[test]
+    fn each_log_target_of_an_earlier_version_names_a_module_that_logs() {
+        for earlier in include_str!("../../../compat/log-targets-25f6fb48.txt").lines() {
+            let filter = with_todays_modules(earlier);
+            let today = filter.rsplit(',').next().unwrap();
+            let logs = source_of(today).is_some_and(|source| source.contains("tracing::"));
+            assert!(logs, "{earlier} has moved or has a new name: add it to MOVED_AGAIN or RENAMED");
+        }
+    }
 
     #[test]
     fn a_filter_for_an_earlier_version_names_the_same_code() {
