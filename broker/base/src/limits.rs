@@ -344,6 +344,9 @@ pub const MOVING_BYTES: u64 = 10 << 30;
 pub const PLANNED_ON_CORE: usize = 1_000;
 /// How long a node has to answer a request about its disk, its mirrors or the object store.
 pub const NODE_REQUEST_WITHIN: Duration = Duration::from_secs(3);
+/// The earlier name of [`NODE_REQUEST_WITHIN`].
+#[deprecated = "use `NODE_REQUEST_WITHIN`"]
+pub const INQUIRY_WITHIN: Duration = NODE_REQUEST_WITHIN;
 /// For how long the reports of the disks are used for further moves.
 pub const USAGE_KNOWN_FOR: Duration = Duration::from_secs(5);
 /// How often a shard notes the ends of its logs, for their load.
