@@ -115,7 +115,7 @@ impl CommandSender {
     }
 
     /// The application's end of a new producer or consumer. The task that opens it must call this, so that a
-    /// reply that nobody takes closes it.
+    /// reply that is dropped closes it.
     pub fn into_endpoint<S: Shared>(self, (id, shared): Opened<S>) -> Endpoint<S> {
         Endpoint { id, commands: self, shared }
     }
