@@ -559,6 +559,8 @@ mod tests {
             "schemas",
             "storage",
             "broker",
+            "broker/native/connection",
+            "broker/kafka/connection",
             "client",
             "security",
         ]
