@@ -8,6 +8,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::mem;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 
@@ -23,6 +24,8 @@ const SMALL_BUFFER_BYTES: RangeInclusive<usize> = 256..=4096;
 /// A slice of log memory keeps its whole chunk in memory. So smaller slices are copied if they have to wait.
 /// A slow reader then costs only its own bytes, and a fast reader costs no copy.
 const COPIED_BYTES: usize = 16 << 10;
+/// A buffer for such copies is longer if more bytes wait.
+const COPY_BUFFER_BYTES: RangeInclusive<usize> = COPIED_BYTES..=64 << 10;
 
 /// The frames that wait to be sent to one client, in order.
 #[derive(Default)]
@@ -87,17 +90,29 @@ impl Outbox {
         for piece in pieces {
             self.count_in(piece.len());
             if waits && piece.len() < COPIED_BYTES {
-                let mut small = self.small.borrow_mut();
-                if small.capacity() - small.len() < piece.len() {
-                    small.reserve(COPIED_BYTES);
-                }
-                small.extend_from_slice(&piece);
+                self.push_copy(&piece);
                 continue;
             }
             self.seal_small();
             self.pieces.borrow_mut().push_back(piece);
         }
         self.arrived.notify_all();
+    }
+
+    /// Fills the buffer of small frames, and then begins another one. Growing it would copy its bytes again.
+    fn push_copy(&self, bytes: &[u8]) {
+        let mut small = self.small.borrow_mut();
+        let (fitting, rest) = bytes.split_at(bytes.len().min(small.capacity() - small.len()));
+        small.extend_from_slice(fitting);
+        if rest.is_empty() {
+            return;
+        }
+        let size = self.bytes.get().clamp(*COPY_BUFFER_BYTES.start(), *COPY_BUFFER_BYTES.end());
+        let full = mem::replace(&mut *small, BytesMut::with_capacity(size));
+        if !full.is_empty() {
+            self.pieces.borrow_mut().push_back(full.freeze());
+        }
+        small.extend_from_slice(rest);
     }
 
     #[inline]
@@ -319,6 +334,19 @@ mod tests {
         assert!(chunk.is_unique(), "what waits behind it is a copy");
         outbox.sent(100);
         assert_eq!(take(&outbox).concat(), vec![7; 200]);
+    }
+
+    #[test]
+    fn a_copy_that_waits_is_not_moved_by_later_ones() {
+        let outbox = Outbox::default();
+        outbox.push_small(|to| to.extend_from_slice(b"in flight"));
+        take(&outbox);
+        let slices: Vec<_> = (0..50).map(|byte| Bytes::from(vec![byte; 11_000])).collect();
+        outbox.push_pieces(slices.clone());
+        let mut taken = Vec::new();
+        outbox.take_frames_now(&mut taken);
+        assert_eq!(taken.concat(), slices.concat());
+        assert!(taken.iter().all(|buffer| buffer.len() <= *COPY_BUFFER_BYTES.end()), "no buffer has grown");
     }
 
     #[test]
