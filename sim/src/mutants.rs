@@ -549,25 +549,13 @@ mod tests {
     fn the_table_has_exactly_the_switches_of_the_code() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
         let mut switches = BTreeSet::new();
-        let broker =
-            fs::read_dir(root.join("broker")).expect("a folder").map(|entry| entry.expect("an entry").path());
-        let others = [
-            "reactor",
-            "remote",
-            "replication",
-            "queue",
-            "schemas",
-            "storage",
-            "broker",
-            "broker/native/connection",
-            "broker/kafka/connection",
-            "client",
-            "security",
-        ]
-        .map(|name| root.join(name));
-        for source in broker.chain(others).map(|package| package.join("src")).filter(|source| source.is_dir())
-        {
-            collect(&source, &mut switches);
+        let manifest = fs::read_to_string(root.join("Cargo.toml")).expect("the manifest");
+        let members = manifest.lines().find(|line| line.starts_with("members = ")).expect("the members");
+        // Tools and tests name mutants too, but have no switches.
+        let is_product =
+            |member: &&str| !["sim", "scripts", "testing"].iter().any(|it| member.starts_with(it));
+        for member in members.split('"').skip(1).step_by(2).filter(is_product) {
+            collect(&root.join(member).join("src"), &mut switches);
         }
         let table: BTreeSet<String> = all().map(|mutant| mutant.name.to_owned()).collect();
         assert_eq!(table.len(), all().count(), "a name is in the table twice");
