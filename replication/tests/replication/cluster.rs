@@ -385,7 +385,7 @@ fn no_command_loses_what_is_committed() {
 /// Each of these mutants must be found.
 #[cfg(feature = "mutants")]
 #[test]
-fn known_bugs_are_found() {
+fn mutants_are_found() {
     use std::panic::{AssertUnwindSafe, catch_unwind};
 
     let finds = |mutant, seed| {

@@ -48,7 +48,7 @@ fn voters_agree_during_faults_and_elect_a_leader_after_them() {
 /// Each of these mutants must be found.
 #[cfg(feature = "mutants")]
 #[test]
-fn known_bugs_are_found() {
+fn mutants_are_found() {
     use std::panic::{AssertUnwindSafe, catch_unwind};
 
     const MUTANTS: [&str; 6] = [

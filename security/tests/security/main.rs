@@ -12,7 +12,7 @@ mod tls;
 
 #[cfg(feature = "mutants")]
 #[test]
-fn known_bugs_are_found() {
+fn mutants_are_found() {
     let tests: [(&str, fn()); 3] = [
         ("certificate-for-both-ports", chains::no_certificate_is_valid_on_both_ports),
         ("deny-implies-describe", rules::rules_decide_as_a_plain_reading_of_them_does),
