@@ -8,12 +8,11 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use ringlog_broker::check::{self, CheckProgress, Finding, FolderReport, Weight};
 use ringlog_broker::config;
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::output::Output;
 use ringlog_reactor::CoreConfig;
 use ringlog_reactor::units::{grouped, megabytes, span};
 use serde_json::{Value, json};
-
-use super::failure::Failure;
-use super::output::Output;
 
 /// Check a data directory that no broker uses; nothing is changed
 ///

@@ -4,6 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
+use ringlog_broker_commands::broker_address::BrokerAddress;
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::misspelled;
+use ringlog_broker_commands::stop::{Stop, stopped_by, unless_stopped};
 use ringlog_broker_http::describe::position::{self, Place};
 use ringlog_client::{
     Admin, AdminError, Client, ConsumeError, Consumer, OffsetInfo, OffsetReset, Position, TopicInfo, block_on,
@@ -12,15 +16,11 @@ use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::say;
 use ringlog_reactor::units::parse_duration;
 
-use super::broker_address::BrokerAddress;
-use super::failure::Failure;
+use super::decoder::DecodeArgs;
 use super::format::Format;
 use super::missing;
-use super::misspelled;
-use super::output::Output;
 use super::queue::program::ProgramArgs;
-use super::schema::decoder::DecodeArgs;
-use super::stop::{Stop, stopped_by, unless_stopped};
+use super::records::RecordOutput;
 
 /// Print the records of a topic
 ///
@@ -165,7 +165,7 @@ pub fn run(args: &ConsumeArgs) -> Result<(), Failure> {
         return Err(Failure::refused("--reset latest cannot be used with --until-end"));
     }
     let stop = Stop::at_signals(Some(PRINT_WITHIN))?;
-    let mut output = Output::for_records(&args.decode)?;
+    let mut output = RecordOutput::decoding(&args.decode)?;
     stop.when_output_closes()?;
     let client = args.broker.connect_in(&args.rack, &stop)?;
     if args.count == Some(0) {
@@ -237,7 +237,7 @@ fn print(
     admin: &Admin,
     mut consumer: Consumer,
     args: &ConsumeArgs,
-    output: &mut Output,
+    output: &mut RecordOutput,
     stop: &Stop,
     mut ranges: Option<&mut Ranges>,
 ) -> Result<(), Failure> {

@@ -5,16 +5,17 @@
 
 use std::time::Duration;
 
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::misspelled;
+use ringlog_broker_commands::output::Output;
+use ringlog_broker_commands::stop::{Stop, stopped_by, unless_stopped};
 use ringlog_broker_http::describe::position::Place;
 use ringlog_client::{AdminError, GroupBuilder, GroupConsumer, GroupError, block_on, block_on_timeout};
 use ringlog_reactor::{now, say};
 
 use super::consume::{ConsumeArgs, PRINT_WITHIN, silence_of};
-use super::failure::Failure;
 use super::group_end::GroupEnd;
-use super::misspelled;
-use super::output::Output;
-use super::stop::{Stop, stopped_by, unless_stopped};
+use super::records::RecordOutput;
 
 /// How often offsets are committed.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
@@ -33,7 +34,7 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
         ));
     };
     let stop = Stop::at_signals(Some(PRINT_WITHIN))?;
-    let mut output = Output::for_records(&args.decode)?;
+    let mut output = RecordOutput::decoding(&args.decode)?;
     stop.when_output_closes()?;
     let client = args.broker.connect_in(&args.rack, &stop)?;
     let admin = client.admin();
@@ -99,7 +100,7 @@ fn print(
     consumer: &mut GroupConsumer,
     args: &ConsumeArgs,
     mut end: Option<GroupEnd<'_>>,
-    output: &mut Output,
+    output: &mut RecordOutput,
     stop: &Stop,
 ) -> Result<(), Failure> {
     let mut left = args.count.unwrap_or(u64::MAX);

@@ -4,10 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use ringlog_broker::{config, doctor};
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::output::Output;
 use ringlog_reactor::Backend;
-
-use super::failure::Failure;
-use super::output::Output;
 
 /// Check this machine and a data directory, and measure a synced write
 ///

@@ -1,4 +1,4 @@
-//! Fuzz targets for command-line arguments, for input lines, and for the file of `ringlog apply`.
+//! Fuzz targets for command-line arguments and for input lines.
 
 use ringlog_broker_http::describe::position::{self, Place};
 use ringlog_client::Position;
@@ -6,7 +6,6 @@ use ringlog_fuzz::{Target, Verdict};
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::units;
 
-use super::apply::file;
 use super::format::Format;
 use super::lines::Lines;
 
@@ -87,23 +86,4 @@ fn fuzz_json() {
     Target::new("json")
         .seeds(seeds)
         .run(|bytes| ringlog_broker_http::describe::json::read(bytes, |_| ()).map(drop));
-}
-
-#[test]
-fn fuzz_apply_file() {
-    let seeds = [
-        "[[topic]]\nname = 'a.b'\npartitions = 8\nreplicas = 3\nsettings.retention.ms = '7d'\n",
-        "\u{feff}[[topic]]\r\nname = 't'\r\n[topic.settings]\r\n'cleanup.policy' = ['compact']\r\n",
-        "acl = [{ who = ['a', '*'], operations = 'read,write', topic = 't', cluster = true, deny = true }]",
-        "[[quota]]\nwho = '*'\nclient-id = 'c'\nproduce = '1.5MiB/s'\nrequests = 0x10\npartitions = 0.5",
-    ];
-    Target::new("apply-file").seeds(seeds).run(|bytes| {
-        let wanted = file::parse(text(bytes)?).map_err(|mistake| {
-            assert!(mistake.at <= bytes.len());
-            mistake.why
-        })?;
-        assert!(!wanted.topics.keys().any(|name| file::is_reserved(name)));
-        assert!(wanted.quotas.values().all(|limit| limit.is_finite() && *limit > 0.0));
-        Ok(())
-    });
 }

@@ -11,9 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use ringlog_broker_commands::stop::{Stop, unless_stopped};
 use ringlog_client::block_on;
-
-use super::stop::{Stop, unless_stopped};
 
 /// Size of one read.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -106,7 +105,8 @@ fn read_all(mut input: impl Read, chunks: &flume::Sender<io::Result<Vec<u8>>>, s
 
 #[cfg(test)]
 mod tests {
-    use super::super::stop::Reason;
+    use ringlog_broker_commands::stop::Reason;
+
     use super::*;
 
     /// Returns its bytes, and then blocks forever.

@@ -4,12 +4,11 @@
 use std::io::{self, Write};
 use std::{env, fmt};
 
+use ringlog_broker_commands::output::is_coloured;
 use ringlog_reactor::{escape, stdio};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
-
-use super::output::is_coloured;
 
 /// The environment variable with the log filter, in the syntax of `tracing`.
 const VARIABLE: &str = "RINGLOG_LOG";

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use ringlog_broker_commands::failure::Failure;
 use ringlog_client::{
     Admin, Client, ClusterNode, ConnectError, ErrorCode, Position, block_on, block_on_timeout,
 };
-
-use super::failure::Failure;
 
 /// How long the brokers may take to explain something.
 const EXPLAINED_WITHIN: Duration = Duration::from_secs(1);

@@ -1,50 +1,34 @@
-//! The command line. Each subcommand has a file; this one has the list and the exit codes.
+//! The command line: the list of the subcommands, and the exit codes. The subcommands in this folder move
+//! records, run a node or read its data directory. The others are in `broker/commands/`.
 //!
 //! Exit codes: 0: done; 1: failed, or only partly done; 2: invalid command line, or there was nothing to
 //! check. Data goes to standard output, and all messages to standard error.
 
-mod access;
-mod admin_port;
-mod apply;
-mod broker_address;
 mod check;
-mod cluster;
 mod consume;
 mod consume_in_group;
+mod decoder;
 mod demo;
 mod doctor;
 mod due_time;
-mod failure;
 mod format;
 #[cfg(test)]
 mod fuzz;
-mod group;
 mod group_end;
-mod health;
 mod input;
-mod internal;
-
 mod lines;
 mod log;
-mod manual;
-mod mirror;
 mod missing;
-mod misspelled;
-mod output;
-
+mod offline;
 mod produce;
 mod queue;
-mod remote;
+mod records;
 mod resumed;
-mod schema;
 mod serve;
 mod service_files;
 mod service_manager;
 mod side_file;
-mod stop;
 mod text_forms;
-mod top;
-mod topic;
 mod version;
 
 use std::env;
@@ -54,10 +38,13 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::output::{Output, is_coloured};
+use ringlog_broker_commands::queue::dead;
+use ringlog_broker_commands::{
+    access, apply, cluster, group, health, manual, mirror, remote, schema, top, topic,
+};
 use ringlog_reactor::{command_line, escape, say, stdio};
-
-use failure::Failure;
-use output::{Output, is_coloured};
 
 /// A durable message log: an ack means that the record is on stable storage.
 #[derive(Parser)]
@@ -79,7 +66,7 @@ enum Command {
     Produce(produce::ProduceArgs),
     Consume(Box<consume::ConsumeArgs>),
     Group(group::GroupArgs),
-    Queue(queue::dead::QueueArgs),
+    Queue(dead::QueueArgs),
     Schema(schema::import::SchemaArgs),
     User(access::user::UserArgs),
     Acl(access::acl::AclArgs),
@@ -108,15 +95,15 @@ pub fn main() -> ExitCode {
     let outcome = match cli.command {
         Command::Demo(args) => demo::run(&args),
         Command::Serve(args) => serve::run(&args),
-        Command::Topic(args) => topic::run(&args),
-        Command::Cluster(args) => cluster::run(&args),
+        Command::Topic(args) => topic::run(&args, offline::delete_topic),
+        Command::Cluster(args) => cluster::run(&args, offline::recover),
         Command::Mirror(args) => mirror::run(&args),
         Command::Remote(args) => remote::run(&args),
         Command::Restore(args) => remote::restore::run(&args),
         Command::Produce(args) => produce::run(&args),
         Command::Consume(args) => run_consume(&args),
         Command::Group(args) => group::run(&args),
-        Command::Queue(args) => queue::dead::run(&args),
+        Command::Queue(args) => dead::run(&args),
         Command::Schema(args) => schema::import::run(&args),
         Command::User(args) => access::user::run(&args),
         Command::Acl(args) => access::acl::run(&args),

@@ -22,6 +22,12 @@ use bytes::Bytes;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use indicatif::{ProgressBar, ProgressStyle};
+use ringlog_broker_commands::broker_address::BrokerAddress;
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::internal;
+use ringlog_broker_commands::misspelled;
+use ringlog_broker_commands::output::Output;
+use ringlog_broker_commands::stop::{Reason, Stop, unless_stopped};
 use ringlog_broker_http::describe::json;
 use ringlog_broker_http::describe::position::LEAST_MILLIS;
 use ringlog_client::{
@@ -33,17 +39,11 @@ use ringlog_reactor::say;
 use ringlog_reactor::stdio::Stdin;
 use ringlog_reactor::units::{grouped, parse_bytes, parse_duration};
 
-use super::broker_address::BrokerAddress;
 use super::due_time::{self, DueTime};
-use super::failure::Failure;
 use super::input::{Input, Stopped};
-use super::internal;
 
 use super::lines::Lines;
-use super::misspelled;
-use super::output::Output;
 use super::resumed::{self, Passed, Written};
-use super::stop::{Reason, Stop, unless_stopped};
 use super::text_forms::TextForms;
 
 /// The most records that wait for the counting thread. Except for very small records, the producer's buffer

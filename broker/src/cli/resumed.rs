@@ -8,11 +8,10 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use ringlog_broker_commands::failure::Failure;
 use ringlog_client::{Producer, Record, block_on};
 use ringlog_reactor::say;
 use ringlog_reactor::units::grouped;
-
-use super::failure::Failure;
 
 /// What earlier runs with the same name have written. Each record of the input has a fixed partition, so a
 /// partition has the first ones of its records.

@@ -9,12 +9,12 @@ use ringlog_broker::admin::{self, Stage};
 use ringlog_broker::config::{ConfigError, Flags, NodeConfig, Settings, Unknown, misnamed_variables};
 use ringlog_broker::doctor;
 use ringlog_broker::node::{Node, StartSummary, StopError};
+use ringlog_broker_commands::failure::Failure;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::{Backend, probe, signal};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use tracing::{info, warn};
 
-use super::failure::Failure;
 use super::version::{INSTALL, IS_QUICK_BUILD};
 use super::{service_files, service_manager};
 

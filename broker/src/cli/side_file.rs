@@ -10,6 +10,8 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use ringlog_broker::config;
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::output::Output;
 use ringlog_client::{ConsumedRecord, Header};
 use ringlog_protocol::batch::{BatchHeader, Compression, Marker, RecordIter, records_section};
 use ringlog_protocol::codec;
@@ -21,9 +23,8 @@ use ringlog_storage::format::side_file::{SideFileHeader, SideFileReader, SideIte
 use ringlog_storage::{SIDE_FILES, is_side_file};
 use serde_json::json;
 
-use super::failure::Failure;
 use super::format::Format;
-use super::output::Output;
+use super::records::RecordOutput;
 
 /// List and print the records that a replica has kept before its log was cut
 ///
@@ -104,7 +105,7 @@ struct PrintArgs {
 
 /// Runs the subcommand.
 pub fn run(args: &SideFileArgs) -> Result<(), Failure> {
-    let mut output = Output::open()?;
+    let mut output = RecordOutput::open()?;
     let is_whole = match &args.command {
         Command::List { data, json } => list(data, *json, &mut output)?,
         Command::Print(args) => print(args, &mut output)?,
@@ -188,7 +189,7 @@ fn list(data: &Path, as_json: bool, output: &mut Output) -> Result<bool, Failure
 }
 
 /// Returns false if a part of the file cannot be read.
-fn print(args: &PrintArgs, output: &mut Output) -> Result<bool, Failure> {
+fn print(args: &PrintArgs, output: &mut RecordOutput) -> Result<bool, Failure> {
     args.format.warn_if_constant();
     let (mut reader, file) = (open(&args.file)?, args.file.display());
     let topic: Arc<str> = match reader.header() {
@@ -248,7 +249,7 @@ fn print_batch(
     (topic, partition): (&Arc<str>, u32),
     header: &BatchHeader,
     batch: &Bytes,
-    output: &mut Output,
+    output: &mut RecordOutput,
 ) -> Result<Result<(), String>, Failure> {
     let packed = batch.slice_ref(records_section(batch));
     let section = match header.compression() {

@@ -37,7 +37,7 @@ pub use errors::{NodeError, StartError, StopError};
 pub(crate) use folder::{LOCK_NAME, find_folders};
 // For the command line.
 #[doc(hidden)]
-pub use refusing::{RECOVERS_ALONE, RECOVERS_IN_CLUSTER};
+pub use ringlog_broker_base::net::refusal::{RECOVERS_ALONE, RECOVERS_IN_CLUSTER};
 pub use summary::StartSummary;
 // For the tests of whole nodes.
 #[doc(hidden)]

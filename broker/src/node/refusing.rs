@@ -12,6 +12,7 @@ use std::time::Duration;
 use ringlog_broker_base::config::ListenerConfig;
 use ringlog_broker_base::limits::MAX_HANDSHAKES;
 use ringlog_broker_base::net::ports::identify;
+use ringlog_broker_base::net::refusal::{RECOVERS_ALONE, RECOVERS_IN_CLUSTER};
 use ringlog_broker_base::net::stream::Stream;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_native::handshake;
@@ -23,10 +24,6 @@ use super::handshakes::Handshakes;
 use super::listeners::OpenPort;
 
 const STARTING: &str = "this node starts, or waits for its cluster; ask another one, or try again";
-/// The refusal of a node that recovers. The command line knows it by its text, and waits for the recovery.
-pub const RECOVERS_IN_CLUSTER: &str = "this node recovers its data directory; ask another one, or try again";
-/// As [`RECOVERS_IN_CLUSTER`], for a broker without a cluster.
-pub const RECOVERS_ALONE: &str = "this broker recovers its data directory; try again";
 /// How long a broker without a cluster lets its clients wait. After five seconds without an answer, a client
 /// takes the port for one of another program.
 const SILENT_FOR: Duration = Duration::from_secs(3);

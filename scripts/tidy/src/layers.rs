@@ -82,6 +82,11 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
         "ringlog-broker-admin",
         &[BASE, CLUSTER, CONTROL, ENGINE, OFFSITE, HTTP, "ringlog-client"],
     ),
+    (
+        "broker/commands",
+        "ringlog-broker-commands",
+        &[BASE, CONTROL, HTTP, "ringlog-broker-admin", "ringlog-client", "ringlog-flags"],
+    ),
     ("broker/demo", "ringlog-broker-demo", &["ringlog-client"]),
     (
         "broker",
@@ -97,6 +102,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             GATEWAY,
             HTTP,
             "ringlog-broker-admin",
+            "ringlog-broker-commands",
             "ringlog-broker-demo",
             "ringlog-schemas",
             "ringlog-client",

@@ -29,6 +29,7 @@ const FLOORS: &[&[&str]] = &[
     // The protocols and the admin port
     &["gateway"],
     &["native", "kafka", "amqp", "mqtt", "stomp", "http", "admin", "demo"],
+    &["commands"],
     // broker
     &["node"],
     &["check"],
@@ -38,7 +39,7 @@ const FLOORS: &[&[&str]] = &[
     &["main"],
 ];
 /// Each of these crates counts as one folder with the crates in it, apart from the folders in `GATEWAYS`.
-const WHOLE_CRATES: &[&str] = &["control", "demo", "gateway", "native", "kafka", "http", "admin"];
+const WHOLE_CRATES: &[&str] = &["commands", "control", "demo", "gateway", "native", "kafka", "http", "admin"];
 /// The protocols in `broker/gateway/`.
 const GATEWAYS: &[&str] = &["amqp", "mqtt", "stomp"];
 /// Paths of other crates, the folders that may name them, and the reason. Tests may name all of them.
@@ -66,7 +67,8 @@ const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
 ];
 
 /// A folder, a crate, and the only module of that crate that the folder may name.
-const ONE_MODULE: &[(&str, &str, &str)] = &[("cli", "ringlog_broker_http", "describe")];
+const ONE_MODULE: &[(&str, &str, &str)] =
+    &[("cli", "ringlog_broker_http", "describe"), ("commands", "ringlog_broker_http", "describe")];
 
 /// Some folders.
 enum Rooms {

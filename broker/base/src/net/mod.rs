@@ -10,6 +10,7 @@ pub mod ports;
 pub mod proxy;
 pub mod reassembly;
 pub mod reassembly_budget;
+pub mod refusal;
 pub mod reply_budget;
 pub mod sending;
 pub mod stream;

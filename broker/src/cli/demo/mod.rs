@@ -13,13 +13,13 @@ use clap::Args;
 use ringlog_broker::config::{BrokerConfig, Cores};
 use ringlog_broker::doctor;
 use ringlog_broker::node::Node;
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::output::Output;
 use ringlog_broker_demo::{Latencies, Sender, Throughput};
 use ringlog_client::{Client, Position, block_on};
 use ringlog_reactor::units::{grouped, span};
 use ringlog_reactor::{Backend, probe, say, signal};
 
-use super::failure::Failure;
-use super::output::Output;
 use super::version::{INSTALL, IS_QUICK_BUILD};
 use source::Source;
 use workspace::Workspace;

@@ -8,14 +8,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::stop::Stop;
 use ringlog_protocol::limits::DEFAULT_MAX_BATCH_BYTES;
 use ringlog_reactor::say;
 use ringlog_reactor::stdio::Stdin;
 
-use super::super::failure::Failure;
 use super::super::input::Input;
 use super::super::lines::Lines;
-use super::super::stop::Stop;
 
 /// Files of this package. They are part of the binary, so an installed one has them too.
 const TEXT: &[&str] = &[
@@ -23,7 +23,7 @@ const TEXT: &[&str] = &[
     include_str!("../produce.rs"),
     include_str!("../consume.rs"),
     include_str!("../serve.rs"),
-    include_str!("../group.rs"),
+    include_str!("../side_file.rs"),
 ];
 /// A pipe that says nothing for this long was inherited, for example from a service manager.
 const SILENT_AFTER: Duration = Duration::from_secs(5);

@@ -4,10 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::{fs, thread};
 
+use ringlog_broker_commands::failure::Failure;
 use ringlog_reactor::{probe, signal};
 use tempfile::TempDir;
-
-use super::super::failure::Failure;
 
 pub struct Workspace {
     folder: TempDir,

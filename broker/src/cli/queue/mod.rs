@@ -1,6 +1,4 @@
-//! Queues on the command line: `consume --queue`, `ringlog queue`, and their part of `ringlog group`.
+//! `consume --queue`: prints the jobs of a queue, or runs a program for each.
 
-pub mod dead;
-pub mod description;
 pub mod program;
 pub mod worker;

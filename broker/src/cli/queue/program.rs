@@ -13,11 +13,11 @@ use std::time::Duration;
 use std::{io, thread};
 
 use clap::Args;
+use ringlog_broker_commands::failure::Failure;
 use ringlog_client::{Job, block_on};
 use ringlog_reactor::units::parse_duration;
 use ringlog_reactor::{say, signal};
 
-use crate::cli::failure::Failure;
 use crate::cli::format::Format;
 
 /// `EX_TEMPFAIL` of sysexits.h.

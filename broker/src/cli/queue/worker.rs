@@ -8,16 +8,17 @@ use std::thread;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::misspelled;
+use ringlog_broker_commands::output::counted;
+use ringlog_broker_commands::stop::{Reason, Stop, stopped_by, unless_stopped};
 use ringlog_broker_http::describe::position::Place;
 use ringlog_client::{Admin, AdminError, Job, Queue, block_on, block_on_timeout};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::{now, say};
 
 use crate::cli::consume::{ConsumeArgs, PRINT_WITHIN, silence_of};
-use crate::cli::failure::Failure;
-use crate::cli::misspelled;
-use crate::cli::output::{Output, counted};
-use crate::cli::stop::{Reason, Stop, stopped_by, unless_stopped};
+use crate::cli::records::RecordOutput;
 
 /// The most jobs that are printed together.
 const PRINTED_TOGETHER: u64 = 500;
@@ -46,7 +47,7 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     let has_program = args.program.run.is_some();
     // A program may need any time for the job that it has.
     let stop = Stop::at_signals((!has_program).then_some(PRINT_WITHIN))?;
-    let mut output = (!has_program).then(|| Output::for_records(&args.decode)).transpose()?;
+    let mut output = (!has_program).then(|| RecordOutput::decoding(&args.decode)).transpose()?;
     // The programs write there too, and would fail for each job.
     stop.when_output_closes()?;
     let client = args.broker.connect_unless(&stop)?;
@@ -119,7 +120,7 @@ impl Jobs<'_> {
     }
 }
 
-fn print(jobs: &mut Jobs<'_>, output: &mut Output) -> Result<(), Failure> {
+fn print(jobs: &mut Jobs<'_>, output: &mut RecordOutput) -> Result<(), Failure> {
     let ConsumeArgs { format, null, .. } = jobs.args;
     while let Some(first) = jobs.next(|| false)? {
         let mut taken = vec![first];

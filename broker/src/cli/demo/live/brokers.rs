@@ -8,14 +8,13 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use std::{env, thread};
 
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::output::joined;
+use ringlog_broker_commands::stop::{Stop, unless_stopped};
 use ringlog_broker_http::describe::cluster::{self, State};
 use ringlog_client::{Client, block_on_timeout};
 use ringlog_reactor::units::span;
 use ringlog_reactor::{Backend, now};
-
-use crate::cli::failure::Failure;
-use crate::cli::output::joined;
-use crate::cli::stop::{Stop, unless_stopped};
 
 const NODES: usize = 3;
 /// The usual admin port.

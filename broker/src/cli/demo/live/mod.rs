@@ -10,13 +10,13 @@ mod shop;
 use std::io::Write;
 use std::net::SocketAddr;
 
+use ringlog_broker_commands::failure::Failure;
+use ringlog_broker_commands::output::Output;
+use ringlog_broker_commands::stop::{Stop, unless_stopped};
 use ringlog_client::block_on;
 use ringlog_reactor::{Backend, say};
 
 use super::workspace::Workspace;
-use crate::cli::failure::Failure;
-use crate::cli::output::Output;
-use crate::cli::stop::{Stop, unless_stopped};
 use brokers::Brokers;
 
 /// Runs until a signal arrives. That is the normal end, so it is no failure.
