@@ -9,7 +9,7 @@
 
 use std::rc::Rc;
 
-use ringlog_reactor::{boxed, wall_clock_ms};
+use ringlog_reactor::{boxed_lazily, wall_clock_ms};
 
 use super::{Partition, Role};
 use crate::config::TopicAck;
@@ -53,7 +53,7 @@ impl Partition {
     }
 
     /// Fails if `to` is not between two batches.
-    #[boxed]
+    #[boxed_lazily]
     pub async fn check_boundary(&self, to: i64) -> Result<(), CutError> {
         // Compaction may have put one empty batch in the place of several, and the cut is within it.
         let read = match self.read_below(Partition::log_end, to, 1).await {

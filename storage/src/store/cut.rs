@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{boxed, fs, sleep, spawn};
+use ringlog_reactor::{boxed_lazily, fs, sleep, spawn};
 
 use crate::error::{AppendError, CutError, SYNCING, StoreError};
 use crate::files::layout;
@@ -49,7 +49,7 @@ impl Store {
     /// # Errors
     /// See [`CutError`]; the log is unchanged. After [`CutError::Store`] with a full disk, it may be tried
     /// again.
-    #[boxed]
+    #[boxed_lazily]
     pub async fn cut(&self, partition: &Rc<Partition>, to: i64, is_unclean: bool) -> Result<(), CutError> {
         partition.check_cut(to, is_unclean)?;
         partition.check_boundary(to).await?;
@@ -70,7 +70,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::cut`].
-    #[boxed]
+    #[boxed_lazily]
     pub async fn reset(&self, partition: &Rc<Partition>, at: i64) -> Result<(), CutError> {
         let end = at.max(0);
         let record = CutRecord { id: partition.id(), end, is_reset: true };
