@@ -85,7 +85,7 @@ pub struct NodeHealth {
 }
 
 impl NodeHealth {
-    /// For a core of this node that is examined so often.
+    /// Creates the state for one core of `node`. `examined_every` is the interval of the node's checks.
     pub fn new(node: NodeId, examined_every: Duration) -> NodeHealth {
         let attention = Attention::new(examined_every);
         NodeHealth {

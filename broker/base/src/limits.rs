@@ -8,7 +8,7 @@ use std::time::Duration;
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_DECOMPRESSED_BYTES, MAX_FRAME_BYTES};
 use ringlog_replication::quorum::election::ELECTION_TIMEOUT;
 
-/// Client connections of a node, if its limit of open files allows so many. Further clients are refused with
+/// Client connections of a node, if its limit of open files is high enough. Further clients are refused with
 /// `Overloaded`.
 pub const MAX_CONNECTIONS: usize = 20_000;
 
@@ -21,22 +21,22 @@ pub const fn connections_for(limit: usize, shards: usize) -> usize {
     if shards > SHARDS_FOR_MAX_CONNECTIONS { limit * shards / SHARDS_FOR_MAX_CONNECTIONS } else { limit }
 }
 
-/// The clients of gateways leave so many connections free for each pair of cores: both ends of a connection
-/// within the node, and those to and from some other nodes.
+/// The connections that clients of gateways must leave free for inner clients, for each pair of cores. They
+/// cover both ends of a connection within the node, and connections to and from some other nodes.
 pub const INNER_CONNECTIONS_KEPT: usize = 8;
 
 /// Listeners with a name, besides the first one of each protocol.
 pub const MAX_NAMED_LISTENERS: usize = 16;
 
-/// A node with such listeners waits so long for a new cluster to get the level that can store their
-/// addresses.
+/// How long a node with named listeners waits for a new cluster to reach the feature level that can store
+/// their addresses.
 pub const LISTENERS_STORED_WITHIN: Duration = Duration::from_secs(15);
 
 /// Handshakes at the same time, on a node that has all the connections that it may have.
 pub const MAX_HANDSHAKES: usize = 1_024;
 
-/// Handshakes may also use so many descriptors of connections that the node does not have, as after its
-/// start.
+/// Handshakes may also use up to this many descriptors that are reserved for connections but unused, for
+/// example after the node's start.
 pub const MAX_FURTHER_HANDSHAKES: usize = 10_000;
 
 /// A client whose address has too many connections gets this much time to receive the refusal.
@@ -62,8 +62,8 @@ pub const STALLED_AFTER: Duration = Duration::from_secs(30);
 /// Time limit for a client to send its `Hello`.
 pub const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
 
-/// So many bytes are encrypted at a time. More would block the core for longer than a durable produce takes,
-/// and a client that reads slowly holds them.
+/// The most bytes that are encrypted at a time. More would block the core for longer than a durable produce
+/// takes, and they stay in memory while a client reads slowly.
 pub const ENCRYPTED_BYTES: usize = 64 << 10;
 
 /// The most threads for handshakes of TLS and for authentication.
@@ -79,7 +79,7 @@ pub const KEYS_FETCHED_EVERY: Duration = Duration::from_secs(300);
 /// Tokens with unknown keys cause at most one fetch in this time.
 pub const KEYS_ASKED_EVERY: Duration = Duration::from_secs(3);
 
-/// Such a token waits so long for the keys. After five seconds, clients would report a time-out.
+/// How long a token with an unknown key waits for the keys. After five seconds, clients report a time-out.
 pub const KEYS_AWAITED_FOR: Duration = Duration::from_secs(4);
 
 /// Time limit for one request to an issuer.
@@ -91,7 +91,7 @@ pub const MAX_ISSUER_BYTES: u64 = 1 << 20;
 /// A failed authentication is answered after this time, as in Kafka.
 pub const FAILED_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 
-/// After so many failed authentications of an address, each further one waits a second longer.
+/// After this many failed authentications of an address, each further one waits a second longer.
 pub const QUICK_FAILURES: u64 = 5;
 
 /// The longest of these pauses. After five seconds, clients would report a time-out and not the failure.
@@ -106,13 +106,13 @@ pub const QUICK_GUESSES: u32 = 10;
 /// The most pairs of a machine and a user whose wrong passwords are counted.
 pub const MAX_GUESSED_USERS: usize = 10_000;
 
-/// The failed authentications of an address are forgotten after so long without one.
+/// The failed authentications of an address are forgotten after this time without a failure.
 pub const FAILURES_KEPT_FOR: Duration = Duration::from_secs(60);
 
 /// The most addresses whose failed authentications are counted. Further ones get the longest pause.
 pub const MAX_FAILING_ADDRESSES: usize = 1_000;
 
-/// With authentication, another machine may have so many connections unless a setting says otherwise.
+/// With authentication, another machine may have this many connections unless a setting says otherwise.
 pub const MAX_CONNECTIONS_PER_ADDRESS: usize = 1_000;
 
 /// The most bytes of all users, ACLs and quotas: about 7,000 users, or 25,000 ACLs. A snapshot of the
@@ -151,12 +151,12 @@ pub const MAX_AUDIT_RECORDS: usize = 1_000;
 /// Repetitions of an authentication or a refusal within this time are one audit record.
 pub const AUDIT_REPEATED_FOR: Duration = Duration::from_secs(10);
 
-/// A client may use its quota of so much time at once. A request that waits looks so often whether its quota
-/// has changed, or its client has gone.
+/// A client may use the quota for this much time in one burst. At the same interval, a waiting request checks
+/// whether its quota has changed, or its client has gone.
 pub const QUOTA_WINDOW: Duration = Duration::from_secs(1);
 
-/// The log warns so many days before a certificate expires, or in the last quarter of its lifetime if that is
-/// shorter.
+/// The log warns this many days before a certificate expires, or in the last quarter of its lifetime if that
+/// is shorter.
 pub const CERTIFICATE_WARNING_DAYS: i64 = 30;
 
 /// Memory that each connection may use to reassemble frames without a permit. Larger frames need a permit
@@ -225,10 +225,10 @@ pub const QUEUE_TICK_WITHIN_MS: u64 = 10_000;
 
 /// A queue looks at most this often for records that have expired or are too many.
 pub const SHED_EVERY: Duration = Duration::from_millis(10);
-/// A dead letter is appended to the topic of its record at most so often.
+/// The most times that a dead letter is appended to the topic of its record.
 pub const MAX_REDRIVE_COPIES: u32 = 3;
 
-/// A state log begins again with a snapshot when it has so much more than two snapshots.
+/// A state log restarts with a snapshot when it exceeds twice the snapshot's size by this many bytes.
 pub const QUEUE_LOG_BYTES: usize = 64 << 10;
 
 /// The dead letters of a queue in one partition that are stored at a time. Each may need its whole batch.
@@ -294,14 +294,15 @@ pub const DRAIN_WITHIN: Duration = Duration::from_secs(2);
 /// How often a node shows the other nodes that it runs.
 pub const PEER_BEAT_EVERY: Duration = Duration::from_millis(250);
 
-/// A connection to another node is closed when nothing was received for so long, or when a send takes longer.
+/// A connection to another node is closed when nothing was received for this long, or when a send takes
+/// longer.
 pub const PEER_SILENT_AFTER: Duration = Duration::from_secs(3);
 
 /// The time for connecting to another node, with the handshake.
 pub const PEER_CONNECT_WITHIN: Duration = Duration::from_secs(1);
 
-/// A node founds a cluster only after so many times [`PEER_BEAT_EVERY`] without a call from a member of one.
-/// That covers an attempt to connect that began before this node listened, and those at other addresses.
+/// A node founds a cluster only after this many times [`PEER_BEAT_EVERY`] without a call from a member of
+/// one. That covers an attempt to connect that began before this node listened, and those at other addresses.
 pub const ROUNDS_BEFORE_FOUNDING: u32 = 8;
 const _: () = assert!(
     ROUNDS_BEFORE_FOUNDING as u128 * PEER_BEAT_EVERY.as_millis() >= 2 * PEER_CONNECT_WITHIN.as_millis()
@@ -324,7 +325,7 @@ pub const SIGNAL_CHECKED_EVERY: Duration = Duration::from_millis(50);
 
 /// How often a broker writes a heartbeat into a data directory that several machines can mount.
 pub const FOLDER_HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
-/// After so many missing heartbeats, another broker may take the folder.
+/// After this many missed heartbeats, another broker may take over the data directory.
 pub const FOLDER_HEARTBEATS_MISSED: u32 = 5;
 
 /// How often a node that waits for others says so.
@@ -338,7 +339,7 @@ pub const QUORUM_TICK: Duration = Duration::from_millis(100);
 
 /// The most partitions that move to other nodes at the same time when a node is emptied.
 pub const MAX_MOVES: usize = 1_000;
-/// No further move to a node begins while so many bytes are on their way to it.
+/// No further move to a node begins while this many bytes are being moved to it.
 pub const MOVING_BYTES: u64 = 10 << 30;
 /// The plans for a cluster with more partitions are made beside the core.
 pub const PLANNED_ON_CORE: usize = 1_000;
@@ -378,9 +379,9 @@ pub const UPLOADS_AT_ONCE: u32 = 4;
 /// A log gets a remote segment after this time, however small it is. Until then, the journals have its
 /// records.
 pub const UPLOAD_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
-/// The segments of a log are listed for retention at most so often.
+/// The segments of a log are listed for retention at most this often.
 pub const REMOTE_RETENTION_EVERY: Duration = Duration::from_secs(30);
-/// A compacted log is uploaded again when the store has twice its bytes, and so many more.
+/// A compacted log is uploaded again when its copy in the object store exceeds twice its size by this much.
 pub const COMPACTED_COPY_BYTES: u64 = 16 << 20;
 /// A log with more bytes that are in no segment and no journal goes only into segments.
 pub const MAX_JOURNALED_BYTES: u64 = 128 << 20;
@@ -390,7 +391,7 @@ pub const COMMITS_HELD_FOR: Duration = Duration::from_millis(500);
 pub const SHARES_WITHIN: Duration = Duration::from_secs(600);
 /// The logs that a shard restores from segments at the same time.
 pub const RESTORED_AT_ONCE: usize = 4;
-/// A fetch of Kafka's protocol looks so often whether the object store has answered.
+/// How often a Kafka fetch checks whether the object store has answered.
 pub const REMOTE_READ_CHECKED_EVERY: Duration = Duration::from_millis(4);
 /// The longest name of a mirror, and of its file of properties.
 pub const MAX_MIRROR_NAME_BYTES: usize = 64;
@@ -404,13 +405,13 @@ pub const MIRROR_RETRY_AFTER: Duration = Duration::from_secs(1);
 pub const MIRROR_FETCH_WAIT: Duration = Duration::from_millis(500);
 /// The most bytes of such a fetch, and of one partition in it.
 pub const MIRROR_FETCH_BYTES: (usize, usize) = (8 << 20, 2 << 20);
-/// A mirror asks for so many groups without a wait between them.
+/// A mirror asks for this many groups without a wait between them.
 pub const MIRRORED_GROUPS_AT_ONCE: usize = 100;
 /// The longest reply of a source.
 pub const MAX_SOURCE_REPLY_BYTES: usize = 128 << 20;
 /// How long a source has to accept a connection and its authentication, and to answer a request.
 pub const SOURCE_WITHIN: (Duration, Duration) = (Duration::from_secs(8), Duration::from_secs(30));
-/// A promotion waits until the source has had no new record for so long.
+/// A promotion waits until the source has had no new record for this long.
 pub const SOURCE_QUIET_FOR: Duration = Duration::from_secs(3);
 /// A new leader of the source needs a moment to learn its end. If it ends before the copy for longer than
 /// this, it has lost records.
@@ -436,12 +437,12 @@ pub const HAND_OVER_CHECKED_EVERY: Duration = Duration::from_millis(1);
 /// Clients that write to a node find the next leaders within this time after its fence.
 pub const CLIENTS_MOVE_WITHIN: Duration = Duration::from_secs(1);
 
-/// How often the leader of the metadata quorum checks whether the level of the cluster can rise.
+/// How often the leader of the metadata quorum checks whether the feature level can rise.
 pub const LEVEL_CHECKED_EVERY: Duration = Duration::from_secs(1);
-/// How long all nodes must know the next level before the cluster rises to it. Until then, each of them can
-/// go back to the earlier release.
+/// How long all nodes must know the next feature level before the cluster gets it. Until then, each of them
+/// can go back to the earlier release.
 pub const LEVEL_RISES_AFTER: Duration = Duration::from_secs(60 * 60);
-/// That time in tests with short limits: a simulated hour takes too long.
+/// `LEVEL_RISES_AFTER` for tests with short limits: a simulated hour takes too long.
 #[doc(hidden)]
 pub const LEVEL_RISES_AFTER_IN_TESTS: Duration = Duration::from_secs(60);
 
@@ -451,7 +452,8 @@ pub const BALANCE_EVERY: Duration = Duration::from_secs(30);
 /// How often the leader of the metadata quorum looks for moves that have ended. The first node then leads.
 pub const MOVES_CHECKED_EVERY: Duration = Duration::from_millis(500);
 
-/// So many partitions go back at the same time. Their clients have to find the new leaders.
+/// The most partitions that return to their preferred leaders at the same time. The limit exists because
+/// their clients have to find the new leaders.
 pub const ELECTED_TOGETHER: usize = 1_000;
 
 /// How long a disk is full before other nodes take over the partitions that this one leads. Their producers
@@ -471,46 +473,45 @@ pub const DISK_KNOWN_WITHIN: Duration = Duration::from_secs(10);
 /// The pause after a failed write of the metadata of a cluster.
 pub const DISK_RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// The metadata log begins with a new snapshot when it has so many more bytes than twice the snapshot.
+/// The metadata log restarts with a snapshot when it exceeds twice the snapshot's size by this many bytes.
 pub const SNAPSHOT_AFTER_BYTES: usize = 2 << 10;
 
-/// The log of a coordinator begins with a new snapshot when it has so many more bytes than twice the
-/// snapshot.
+/// A coordinator's log restarts with a snapshot when it exceeds twice the snapshot's size by this many bytes.
 pub const COORDINATOR_LOG_BYTES: usize = 1 << 20;
 
 /// How long a node with a new data directory waits until the last one with its number is fenced.
 pub const NUMBER_FREE_WITHIN: Duration = Duration::from_secs(10);
 
-/// A node that is silent for so long leads nothing any more.
+/// A node that is silent for this long is fenced: it leads no partition.
 pub const FENCED_AFTER: Duration = Duration::from_millis(1_500);
 
-/// A node is also fenced if it is heard, but has said for so long that it hears no leader of the quorum. It
-/// says that only after the election time-out.
+/// A node that still sends is also fenced if it has reported for this long that it has no contact with a
+/// leader of the quorum. It reports that only after the election time-out.
 pub const LEADER_HEARD_WITHIN: Duration = Duration::from_secs(1);
 
-/// A leader that may have been replaced sends its readers away for so long. They ask the other nodes for a
+/// A leader that may have been replaced sends its readers away for this long. They ask the other nodes for a
 /// newer leader.
 pub const READ_ELSEWHERE_FOR: Duration = Duration::from_secs(3);
 
-/// A reader that has found no newer leader may then read for so long, before it has to ask again.
+/// A reader that has found no newer leader may then read for this long, before it has to ask again.
 pub const READ_HERE_FOR: Duration = Duration::from_secs(10);
-/// A leader that does not hear a node waits so long before it removes that node from its in-sync sets. If the
-/// whole node is lost, the metadata quorum removes it from all sets with one entry before that.
+/// How long a leader waits before it removes a silent node from its in-sync sets. If the whole node is lost,
+/// the metadata quorum removes it from all sets with one entry before that.
 pub const FENCED_FIRST_WITHIN: Duration = Duration::from_secs(1);
 
 /// The most bytes of one read of the metadata log.
 pub const METADATA_READ_BYTES: usize = 1 << 20;
 
-/// The metadata log gets all proposals that have arrived as one batch, until it has so many bytes.
+/// Waiting proposals are appended to the metadata log as one batch, until the batch has this many bytes.
 pub const METADATA_BATCH_BYTES: usize = 64 << 10;
 
 /// A longer batch of the metadata log is decoded on another thread.
 pub const LONG_METADATA_BATCH_BYTES: usize = 4 * METADATA_BATCH_BYTES;
 
-/// A shard has at most so many proposals that wait for their decisions.
+/// A shard has at most this many proposals that wait for their decisions.
 pub const PROPOSED_TOGETHER: usize = 1_000;
 
-/// So many entries of the metadata log are applied together. Other tasks run in between.
+/// This many entries of the metadata log are applied together. Other tasks run in between.
 pub const APPLIED_TOGETHER: usize = 500;
 
 /// The most bytes of batches in one packet to a follower; a single larger batch is still sent whole.
@@ -519,8 +520,8 @@ pub const FEED_BYTES: usize = 256 << 10;
 /// The bytes of backlogs that one connection may have sent without a report. A batch of a producer can wait
 /// for them.
 pub const CATCH_UP_BYTES: usize = 1 << 20;
-/// That window grows by so much for each millisecond of the round trip, so that a distant node gets 100 MB a
-/// second.
+/// The window of `CATCH_UP_BYTES` grows by this much for each millisecond of the round trip, so that a
+/// distant node gets 100 MB a second.
 pub const CATCH_UP_BYTES_PER_MS: usize = 100 << 10;
 /// The most packets in that window. Each report is compared with all of them.
 pub const CATCH_UP_PACKETS: usize = 256;
@@ -565,7 +566,7 @@ pub const MAX_SUBSCRIPTION_BYTES: usize = 1 << 20;
 /// The memory of the members of all share groups whose coordinator is on one core.
 pub const MAX_SHARE_MEMBERS_BYTES: usize = 32 << 20;
 
-/// A member of a share group gets at least so many partitions of a topic, or all.
+/// A member of a share group gets at least this many partitions of a topic, or all.
 pub const SHARED_PARTITIONS: usize = 64;
 
 /// The orders of a share session that wait for its workers on one core.
@@ -598,30 +599,30 @@ const _: () = assert!(MAX_HANDLES < 1 << 24, "a handle keeps 24 bits for the slo
 pub const fn checkup_every(has_cluster: bool) -> Duration {
     if has_cluster { IN_SYNC_CHECK_EVERY } else { Duration::from_secs(1) }
 }
-/// A disk hangs while a synced write has been in flight for so long. Two commits are in flight at a time, so
-/// this is above the wait of a disk that needs a second for each.
+/// A disk counts as hanging while an fsync has been in flight for this long. Two commits are in flight at a
+/// time, so this is above the wait of a disk that needs a second for each.
 pub const DISK_HANGS_AFTER: Duration = Duration::from_secs(3);
 /// The limit for a file operation that no append waits for.
 pub const OPERATION_HANGS_AFTER: Duration = Duration::from_secs(30);
-/// A synced write that takes so long shows a slow disk.
+/// An fsync that takes this long marks the disk as slow.
 pub const DISK_SLOW_AFTER: Duration = Duration::from_millis(800);
-/// The disk counts as slow for so long after such a write.
+/// How long the disk counts as slow after a slow fsync.
 pub const DISK_SLOW_FOR: Duration = Duration::from_secs(30);
-/// A node is sick while one of its cores has not answered for so long.
+/// A node is sick while one of its cores has not answered for this long.
 pub const CORE_SICK_AFTER: Duration = Duration::from_secs(3);
-/// A node is late while it has not applied what was committed so long ago.
+/// A node is late while it has not applied what was committed this long ago.
 pub const METADATA_LATE_AFTER: Duration = Duration::from_secs(2);
-/// A node that was down is unfenced when it has been well for so long.
+/// A node that was down is unfenced when it has been healthy for this long.
 pub const TAKES_PART_AFTER: Duration = Duration::from_millis(500);
-/// A node that was sick gets its partitions back when it has been well for so long.
+/// A node that was sick gets its partitions back when it has been healthy for this long.
 pub const LEADS_AGAIN_AFTER: Duration = Duration::from_secs(10);
 /// An illness within this time after the last one is a relapse, which doubles both waits.
 pub const RELAPSE_WITHIN: Duration = Duration::from_secs(30 * 60);
-/// The waits are doubled at most so often: to half a minute, and to ten minutes.
+/// The waits are doubled at most this many times: to half a minute, and to ten minutes.
 pub const MAX_RELAPSES: u32 = 6;
 /// A leader that is left alone hands over after this time, if an eligible follower is stuck.
 pub const ALONE_FOR: Duration = Duration::from_millis(300);
-/// A follower that lacks records is stuck when it has stored nothing of a shard for so long.
+/// A follower that lacks records is stuck when it has stored nothing of a shard for this long.
 pub const STUCK_AFTER: Duration = Duration::from_secs(2);
 /// A leader that is left alone hands over after this time, if that follower is too slow or does not attach.
 pub const LONG_ALONE_FOR: Duration = Duration::from_secs(10);
@@ -635,15 +636,15 @@ pub const PROBE_BYTES: usize = FEED_BYTES;
 pub const PROBED_WITHIN: Duration = Duration::from_secs(1);
 /// The pause between two such tests. A lost one ends its session after [`PEER_SILENT_AFTER`].
 pub const PROBE_EVERY: Duration = Duration::from_secs(5);
-/// The symptoms of another node end when it has not repeated them for so long.
+/// The symptoms of another node end when it has not repeated them for this long.
 pub const SYMPTOMS_KEPT_FOR: Duration = Duration::from_millis(750);
 /// The most symptoms of another node that are kept.
 pub const MAX_SYMPTOMS: usize = 16;
 /// The most bytes of the message of a symptom.
 pub const MAX_SYMPTOM_BYTES: usize = 500;
-/// A node waits so long for a data directory that has gone, before it starts again with an empty one.
+/// How long a node waits for a missing data directory, before it starts again with an empty one.
 pub const DIRECTORY_AWAITED_FOR: Duration = Duration::from_secs(30);
-/// A node waits so long for the checksum of an entry. A leader of an earlier release does not answer.
+/// A node waits this long for the checksum of an entry. A leader of an earlier release does not answer.
 pub const CHECKSUM_WITHIN: Duration = Duration::from_millis(500);
 /// How often a node counts its side files, while it has some.
 pub const SIDE_FILES_COUNTED_EVERY: Duration = Duration::from_secs(2);
@@ -652,7 +653,7 @@ pub const SIDE_FILES_COUNTED_EVERY: Duration = Duration::from_secs(2);
 
 /// The most connections that have used the API and are kept open.
 pub const MAX_HTTP_CONNECTIONS: usize = 256;
-/// Such a connection ends if its client sends no request, or takes no byte of a reply, for so long.
+/// An HTTP connection is closed if its client sends no request, or reads no byte of a reply, for this long.
 pub const HTTP_IDLE_FOR: Duration = Duration::from_secs(60);
 /// The most bytes of the body of a request: a record of 8 MiB in base64 fits.
 pub const MAX_HTTP_BODY_BYTES: usize = 12 << 20;
@@ -664,11 +665,11 @@ pub const HTTP_REQUEST_WITHIN: Duration = Duration::from_secs(30);
 pub const HTTP_LEADER_WITHIN: Duration = Duration::from_secs(2);
 /// The most records of a request or a reply.
 pub const MAX_HTTP_RECORDS: usize = 10_000;
-/// A reply gets no further record when it has so many bytes.
+/// A reply gets no further record when it has this many bytes.
 pub const HTTP_REPLY_BYTES: usize = 4 << 20;
 /// The longest time that a request may wait for records.
 pub const MAX_HTTP_WAIT: Duration = Duration::from_secs(60);
-/// A read with a filter answers with what it has when it has searched so many bytes.
+/// A read with a filter returns its matches so far after it has searched this many bytes.
 pub const HTTP_SEARCH_BYTES: usize = 256 << 20;
 /// The most partitions of a read. Their cursor fits into [`MAX_ADMIN_REQUEST_BYTES`].
 pub const MAX_HTTP_READ_PARTITIONS: usize = 2_048;
@@ -676,13 +677,13 @@ pub const MAX_HTTP_READ_PARTITIONS: usize = 2_048;
 pub const MAX_HTTP_STREAM_PARTITIONS: usize = 256;
 /// The most streams at a time.
 pub const MAX_HTTP_STREAMS: usize = 64;
-/// A stream without records sends something so often, so that proxies keep it open.
+/// A stream without records sends something this often, so that proxies keep it open.
 pub const HTTP_STREAM_BEAT: Duration = Duration::from_secs(15);
 /// The most jobs that workers have over HTTP at a time.
 pub const MAX_HTTP_JOBS: usize = 4_096;
-/// No further jobs are taken while those have so many bytes.
+/// No more jobs are taken while the jobs of HTTP workers have this many bytes.
 pub const MAX_HTTP_JOBS_BYTES: usize = 128 << 20;
-/// For so long a good password or token is not checked again, and an unused inner client is kept.
+/// How long a valid password or token is cached, and an unused inner client is kept.
 pub const HTTP_USER_KEPT_FOR: Duration = Duration::from_secs(60);
 /// The most authentications that are remembered, and the most inner clients that are kept.
 pub const MAX_HTTP_USERS: usize = 1_024;
@@ -694,7 +695,7 @@ const _: () = assert!(
 
 // The schema registry. The limits of schemas are in `schemas/src/limits.rs`.
 
-/// A request waits so long for the end of `_schemas`, and then answers with what this node knows, or fails.
+/// A request waits this long for the end of `_schemas`, and then answers with what this node knows, or fails.
 pub const REGISTRY_READ_WITHIN: Duration = Duration::from_secs(5);
 /// A record of the registry must be acknowledged within this time.
 pub const REGISTRY_APPEND_WITHIN: Duration = Duration::from_secs(10);
@@ -704,9 +705,9 @@ pub const REGISTRY_CHANGE_WITHIN: Duration = Duration::from_secs(20);
 pub const MAX_REGISTRY_BODY_BYTES: usize = 4 << 20;
 /// The most bytes of long replies that clients have not read yet. One longer reply is still sent.
 pub const MAX_REGISTRY_REPLIES_BYTES: usize = 128 << 20;
-/// A core checks the permissions for so many subjects without a pause.
+/// A core checks the permissions for this many subjects without a pause.
 pub const MAX_SUBJECTS_IN_A_CHECK: usize = 128;
-/// For so long, records are decoded without a further check of a user's permission for a schema.
+/// How long a user's permission for a schema is cached while records are decoded.
 pub const DECODING_ALLOWED_FOR: Duration = Duration::from_secs(1);
 /// The most pairs of a user and a schema for which that is remembered.
 pub const MAX_DECODING_PERMISSIONS: usize = 1_024;
@@ -721,24 +722,25 @@ pub const WAITING_SCHEMA_QUESTIONS: usize = 256;
 
 // The console.
 
-/// A page waits so long for the figures of a node, and twice as long for the cluster.
+/// A page waits this long for the figures of a node, and twice as long for the cluster.
 pub const CONSOLE_ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// For so long all pages show the same figures.
+/// How long all pages share the same cached figures.
 pub const CONSOLE_FIGURES_SHARED_FOR: Duration = Duration::from_secs(1);
 /// After this time a search shows what it has, and its next request goes on.
 pub const CONSOLE_SEARCH_STEP: Duration = Duration::from_millis(500);
-/// While producers write, the searches of a node read at most so many bytes of records in memory a second.
+/// While producers write, the searches of a node read at most this many bytes of records in memory a second.
 pub const CONSOLE_SEARCH_BYTES_PER_SECOND: usize = 32 << 20;
-/// A search asks after each so many records whether it should go on.
+/// A search asks the user whether to continue each time that it has read this many records.
 pub const CONSOLE_SEARCH_RECORDS: i64 = 2_000_000;
 /// The most partitions whose records a page reads.
 pub const MAX_CONSOLE_PARTITIONS: usize = 256;
 /// The newest records of each partition of the audit topic that are listed.
 pub const CONSOLE_AUDIT_RECORDS: u64 = 200;
-/// The overview looks for changes among so many audit records of each partition. Most of them are
+/// The overview looks for changes among this many audit records of each partition. Most of them are
 /// authentications.
 pub const CONSOLE_CHANGES_AMONG: u64 = 5_000;
-/// The overview waits so long for the audit topic, because it is needed most when the cluster is not well.
+/// How long the overview waits for the audit topic. The wait is short, because the overview is needed most
+/// when the cluster is unhealthy.
 pub const CONSOLE_CHANGES_WITHIN: Duration = Duration::from_secs(1);
 /// The moving partitions that are listed.
 pub const MAX_CONSOLE_MOVES: usize = 100;
@@ -748,12 +750,12 @@ pub const MAX_CONSOLE_CLIENTS: usize = 2_000;
 pub const CONSOLE_SESSION_FOR: Duration = Duration::from_hours(12);
 /// A further login of a user ends the oldest one.
 pub const MAX_CONSOLE_SESSIONS_OF_USER: usize = 32;
-/// A node takes a sample so often while no page is open.
+/// How often a node takes a sample for the history while no page is open.
 pub const HISTORY_EVERY: Duration = Duration::from_secs(10);
 /// The least time of a point of the history, and how many such points are kept.
 pub const HISTORY_TIERS: [(Duration, usize); 3] =
     [(Duration::from_millis(1_900), 160), (Duration::from_secs(19), 190), (Duration::from_secs(295), 295)];
-/// A point has so many topics, the busiest ones, and so many groups.
+/// The most topics (the busiest ones) in one point of the history, and also the most groups.
 pub const HISTORY_NAMES: usize = 200;
 /// The most memory of the history.
 pub const MAX_HISTORY_BYTES: usize = 8 << 20;
@@ -784,9 +786,9 @@ pub const MAX_BACKLOGS: usize = 512;
 /// Time limit for the answer of another node to a request about lag.
 pub const BACKLOGS_WITHIN: Duration = Duration::from_secs(5);
 
-/// Before a node stops, the clients of its gateways have so long to store their sessions and leave.
+/// Before a node stops, the clients of its gateways have this long to store their sessions and leave.
 pub const SENT_AWAY_WITHIN: Duration = Duration::from_secs(3);
 
-/// A deletion of records waits so long for each in-sync follower to confirm the new start, or to leave the
+/// A deletion of records waits this long for each in-sync follower to confirm the new start, or to leave the
 /// in-sync replicas.
 pub const START_CONFIRMED_WITHIN: Duration = Duration::from_secs(15);

@@ -17,7 +17,8 @@ pub struct KafkaConfig {
     /// Also listen on the next ports, one for each further core, for clients that were set up for version
     /// 0.1.
     pub port_per_core: bool,
-    /// A topic is created with so many partitions when a client first names it. Zero: it is not.
+    /// The number of partitions of a topic that is created when a client first names it. Zero: topics are not
+    /// created automatically.
     pub new_topics: u32,
 }
 

@@ -60,7 +60,7 @@ pub struct FileConfig {
 }
 
 impl FileConfig {
-    /// Also returns the unknown keys.
+    /// Reads the settings from a TOML table. Also returns the unknown keys.
     fn of(mut table: Table) -> Result<(FileConfig, Vec<String>), String> {
         let mut read = Settings::default();
         let unknown = read.add_table(&table)?;

@@ -163,7 +163,7 @@ impl SecurityConfig {
         self.authentication.unwrap_or(if self.has_first_user() { Mode::Required } else { Mode::Off })
     }
 
-    /// Whether clients can log in with tokens.
+    /// Whether clients can authenticate with tokens.
     pub fn has_tokens(&self) -> bool {
         self.oauth_jwks.is_some() || self.oauth_issuer.as_deref().is_some_and(is_url)
     }

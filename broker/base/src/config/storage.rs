@@ -18,8 +18,8 @@ pub struct StorageSizes {
     pub tail_bytes: u64,
     /// A batch of this size or more is written directly into its segment.
     pub direct_write_bytes: usize,
-    /// The log of a coordinator begins with a new snapshot when it has so many more bytes than twice the
-    /// snapshot.
+    /// A coordinator's log restarts with a snapshot when it exceeds twice the snapshot's size by this many
+    /// bytes.
     pub coordinator_log_bytes: usize,
 }
 
@@ -28,12 +28,12 @@ const LEAST_TAIL_BYTES: u64 = 2 * limits::DEFAULT_JOURNAL_FILE_BYTES;
 const LEAST_SHARD_BYTES: u64 = 3 * LEAST_TAIL_BYTES;
 
 impl StorageSizes {
-    /// The most shards that fit into so much memory.
+    /// The most shards that fit into `memory` bytes.
     pub fn shards_within(memory: Option<u64>) -> usize {
         memory.map_or(usize::MAX, |bytes| (bytes / LEAST_SHARD_BYTES).max(1) as usize)
     }
 
-    /// The same sizes with less log memory, if these shards may use only so much memory. Half of it is for
+    /// Reduces the log memory so that all shards together use at most half of `memory`. The other half is for
     /// everything else.
     pub fn within(self, memory: Option<u64>, shards: usize) -> StorageSizes {
         let share = memory.map_or(u64::MAX, |bytes| bytes / 2 / shards.max(1) as u64);

@@ -32,8 +32,8 @@ const WITHOUT_GROUPS: u32 = 2;
 /// The format of a file with groups, and without mirrors.
 const WITHOUT_SETTINGS: u32 = 3;
 
-/// So many bits of a topic id count the topics of a cluster; those above are drawn. All together can be
-/// read exactly by programs that take a number in JSON for a double.
+/// The low bits of a topic id, which count the topics of a cluster. The higher bits are random. The whole id
+/// stays exact in programs that read a JSON number as a double.
 const COUNTED_BITS: u32 = 16;
 
 /// What all nodes of a cluster agree on.

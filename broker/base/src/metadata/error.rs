@@ -18,14 +18,14 @@ pub enum MetadataError {
         /// The newest format that this version can read.
         known: u32,
     },
-    /// The folder has data of a level that this version does not know.
+    /// The data directory has data of a feature level that this version does not know.
     #[error(
         "the folder has data of level {found}, but this version knows levels up to {known}; use the newer version that wrote it"
     )]
     NewerLevel {
-        /// The level of the folder.
+        /// The feature level of the data directory.
         found: Level,
-        /// The newest level that this version knows.
+        /// The newest feature level that this version knows.
         known: Level,
     },
     /// Both copies are corrupt.

@@ -42,7 +42,7 @@ pub struct GroupConfig {
     pub reads_committed: bool,
     /// How long a worker has a record, unless it extends its lock.
     pub lock_ms: u64,
-    /// A record that returns after so many deliveries is dead.
+    /// A record that returns after this many deliveries is dead.
     pub deliveries: Option<u32>,
     /// The most open records of a partition, without the delayed ones.
     pub window: usize,
@@ -61,7 +61,7 @@ pub struct GroupConfig {
     reset: Reset,
     /// How often a member sends a heartbeat.
     pub heartbeat_ms: u64,
-    /// A member leaves if it sends none for so long.
+    /// A member leaves if it sends no heartbeat for this long.
     pub session_ms: u64,
     /// A member may extend its locks.
     pub allows_renewal: bool,

@@ -1,4 +1,4 @@
-//! An operator's decision that the level of the cluster must not rise for now: the file `hold`. Earlier
+//! An operator's decision that the feature level must not rise for now: the file `hold`. Earlier
 //! releases ignore it.
 
 use std::path::Path;

@@ -32,7 +32,7 @@ pub struct OtherNode {
     pub voter: Voter,
     /// The node's starts.
     pub history: History,
-    /// The newest level that the node's software knows.
+    /// The newest feature level that the node's software knows.
     pub newest: Level,
     /// Where the node can be reached. `None`: it has not said that, because it is of the first release with
     /// clusters.

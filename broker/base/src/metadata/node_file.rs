@@ -35,9 +35,9 @@ use crate::metadata::topic::{Topic, check_settings};
 /// format 6 only with state logs.
 pub const NODE_FILE: CopiedFile = CopiedFile { names: ["metadata", "metadata.copy"], format: 6 };
 
-/// The format without a level.
+/// The format without a feature level.
 const WITHOUT_LEVEL: u32 = 3;
-/// The format with a level.
+/// The format with a feature level.
 const WITH_LEVEL: u32 = 4;
 /// The format with `resumed_by`.
 const RESUMED: u32 = 5;
@@ -58,7 +58,7 @@ pub struct NodeFile {
     /// A random id that is created with the folder. With a new disk the node is another voter, even if its
     /// number is the same.
     pub data_id: RandomId,
-    /// The folder may have data of this level.
+    /// The data directory may have data of this feature level.
     #[serde(default = "first_level", skip_serializing_if = "is_first_level")]
     pub level: Level,
     /// The live journal generation; 0 before the first start.
@@ -197,7 +197,7 @@ impl NodeFile {
             .then_some(PreviousGeneration { generation: self.generation, shards: self.shards })
     }
 
-    /// What the storage must know to read this folder while no broker runs.
+    /// What the storage must know to read this data directory while no broker runs.
     pub fn known(&self) -> Known {
         Known {
             previous: self.previous(),

@@ -79,7 +79,7 @@ impl QuorumFile {
         }
     }
 
-    /// Reads the file. `None` if the folder has none.
+    /// Reads the file. `None` if the data directory has none.
     ///
     /// # Errors
     /// If neither copy can be read.

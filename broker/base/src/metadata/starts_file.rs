@@ -37,7 +37,7 @@ pub struct StartsFile {
 }
 
 impl StartsFile {
-    /// Reads the file. If it is corrupt, the folder is like one that never had it.
+    /// Reads the file. A corrupt file is treated as missing.
     ///
     /// # Errors
     /// If the file cannot be read now, or has a newer format.

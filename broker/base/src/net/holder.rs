@@ -25,7 +25,7 @@ pub(super) struct Deadlines {
 }
 
 impl Deadlines {
-    /// Gives a holder the time for so many bytes. Returns the number of the deadline.
+    /// Sets the deadline for a holder to transfer `bytes` bytes. Returns the number of the deadline.
     pub fn add(&self, bytes: usize, holder: Weak<dyn Holder>) -> u64 {
         let number = self.next.replace(self.next.get() + 1);
         let within =

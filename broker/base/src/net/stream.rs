@@ -86,7 +86,7 @@ impl Stream {
         self.tls.is_some()
     }
 
-    /// Reads so many bytes and no more, so that the stream can still move to another core.
+    /// Reads exactly `bytes` bytes, so that the stream can still move to another core.
     #[boxed]
     pub async fn read_exactly(&self, bytes: usize) -> io::Result<BytesMut> {
         let mut received = BytesMut::with_capacity(bytes);

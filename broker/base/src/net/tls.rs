@@ -116,7 +116,7 @@ impl Tls {
         Ok(self.take(most).freeze())
     }
 
-    /// Decrypts so many bytes into a buffer; fewer if the other side sends no more.
+    /// Decrypts `bytes` bytes into `buffer`; fewer if the other side sends no more.
     pub async fn recv_into(
         &self,
         socket: &TcpStream,

@@ -39,7 +39,7 @@ pub struct Record {
     #[serde(flatten)]
     event: Event,
     count: u64,
-    /// So many events before this one have no record.
+    /// The number of events before this one that have no audit record.
     missing: u64,
 }
 

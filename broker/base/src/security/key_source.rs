@@ -37,7 +37,7 @@ fn is_local(url: &Uri) -> bool {
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
 }
 
-/// A program that can change the keys on their way can log in as any user.
+/// A program that can change the keys in transit can authenticate as any user.
 fn parse_url(text: &str, takes_plain: impl Fn(&Uri) -> bool) -> Result<Uri, String> {
     let url = text.trim().parse::<Uri>().ok().filter(|url| url.host().is_some_and(|host| !host.is_empty()));
     match url.as_ref().and_then(|url| Some((url, url.scheme_str()?))) {

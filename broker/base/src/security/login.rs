@@ -47,7 +47,7 @@ pub struct Login {
     /// Who the client says it is.
     user: String,
     scram: Option<Box<scram::Server>>,
-    /// A refusal waits at least so long.
+    /// The shortest delay before a refusal is sent.
     least_pause: Duration,
 }
 

@@ -15,7 +15,7 @@ use crate::limits::{MAX_PEER_HANDSHAKES, PEER_SILENT_AFTER};
 
 /// The pause between two lines about one node.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);
-/// A node that has not called for so long has stopped.
+/// A node that has not called for this long counts as stopped.
 const GONE_AFTER: Duration = Duration::from_secs(10);
 
 /// The refused nodes that still call, by their number, their address and the reason.
