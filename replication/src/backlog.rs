@@ -2,7 +2,7 @@
 //! packets.
 //!
 //! The packets are the payload of an answer to request 0, which no node sends. Earlier releases ignore that,
-//! so they need no level: the lag in partitions that such a node leads is just not known.
+//! so they need no feature level: the lag in partitions that such a node leads is just not known.
 
 use rkyv::{Archive, Deserialize, Serialize};
 

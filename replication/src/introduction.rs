@@ -1,7 +1,7 @@
 //! How two nodes introduce themselves at the start of a connection. `docs/wire.md` describes it.
 //!
 //! Each packet here has an archive of its own. An archive is read from its end, so earlier versions ignore
-//! what later ones write in front of it. The newest level that a node knows stands there.
+//! what later ones write in front of it. The newest feature level that a node knows stands there.
 //!
 //! # Invariant
 //! A data directory whose history lacks the newest start that the cluster has accepted is an old copy. It has
@@ -96,7 +96,7 @@ impl History {
 /// Who opens a connection, after its `Hello`.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Introduction {
-    /// The newest level that the sender knows.
+    /// The newest feature level that the sender knows.
     #[rkyv(with = Skip)]
     pub newest: Level,
     /// The version of the sender's software.
@@ -119,7 +119,7 @@ pub struct Denial {
 /// The answer to an [`Introduction`].
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Reception {
-    /// The newest level that the sender knows.
+    /// The newest feature level that the sender knows.
     #[rkyv(with = Skip)]
     pub newest: Level,
     /// The node that answers.

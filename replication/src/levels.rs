@@ -1,5 +1,5 @@
-//! The level of a cluster: one number that says what its nodes may write and send. It lets nodes of two
-//! releases work together while a cluster is upgraded.
+//! The feature level of a cluster: one number that says what its nodes may write and send. It lets nodes of
+//! two releases work together while a cluster is upgraded.
 //!
 //! - **1**: commit ee1e531. The first format of the metadata log, and the packets of
 //!   [`Packet`](crate::packet::Packet).
@@ -28,7 +28,7 @@
 
 use ringlog_reactor::marks::release;
 
-/// The level of a cluster: one number that says what its nodes may write and send.
+/// The feature level of a cluster: one number that says what its nodes may write and send.
 pub type Level = u8;
 
 /// The level of the first release with clusters. A new cluster has it until all its nodes have registered.

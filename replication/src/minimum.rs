@@ -21,7 +21,7 @@ struct Racks {
 }
 
 impl Minimum {
-    /// So many replicas, in any racks.
+    /// A minimum of `replicas` replicas, in any racks.
     pub fn of(replicas: usize) -> Minimum {
         Minimum { replicas, racks: None }
     }

@@ -1,7 +1,7 @@
 //! What nodes say to each other about their health. `docs/wire.md` describes the packets.
 //!
 //! A notice is the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE). Earlier releases ignore that, so it
-//! needs no level.
+//! needs no feature level.
 
 #![expect(missing_docs, reason = "rkyv makes a field without documentation for each enum")]
 

@@ -1,6 +1,7 @@
 //! What a node asks the leader of a partition about its queues. `docs/wire.md` describes the packets.
 //!
-//! The packets are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from level 3 on.
+//! The packets are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from feature level
+//! 3 on.
 
 use rkyv::{Archive, Deserialize, Serialize};
 

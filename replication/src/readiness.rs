@@ -1,5 +1,5 @@
-//! What nodes say to each other about the level of their cluster, regularly. `docs/wire.md` describes the
-//! packet. Only nodes that know level 2 get it.
+//! The regular report between nodes about their feature levels. `docs/wire.md` describes the packet. Only
+//! nodes that know level 2 get it.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -19,7 +19,7 @@ pub struct Hold {
     pub is_on: bool,
 }
 
-/// What nodes say to each other about the level of their cluster, regularly.
+/// The report about feature levels that nodes send to each other regularly.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Readiness {
     /// The version of the sender's software, for people.

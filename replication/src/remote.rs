@@ -1,7 +1,8 @@
 //! What a leader says about the part of its log that an object store has. `docs/wire.md` describes the
 //! packet.
 //!
-//! The packet is the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and is sent from level 8 on.
+//! The packet is the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and is sent from feature level 8
+//! on.
 
 use rkyv::{Archive, Deserialize, Serialize};
 

@@ -1,7 +1,8 @@
 //! What nodes ask each other about their disks and mirrors, and say about their leaders and readers.
 //! `docs/wire.md` describes the packets.
 //!
-//! The packets are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from level 6 on.
+//! The packets are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from feature level
+//! 6 on.
 
 use rkyv::{Archive, Deserialize, Serialize};
 

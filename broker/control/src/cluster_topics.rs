@@ -354,7 +354,7 @@ pub(crate) fn fewest_replicas(cluster: &Cluster, topic: TopicId) -> u32 {
     counts.min().expect("a topic has partitions") as u32
 }
 
-/// The settings of a topic with so many replicas.
+/// The settings of a topic with `replicas` replicas.
 fn settings_for(cluster: &Cluster, mut config: BTreeMap<String, String>, replicas: u32) -> TopicSettings {
     if cluster.level == levels::FIRST {
         name_policy(&mut config);

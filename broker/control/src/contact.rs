@@ -22,8 +22,8 @@ use ringlog_replication::quorum::voter::{NodeId, Voter};
 use crate::quorum::Quorum;
 
 impl Quorum {
-    /// Whether the cluster has this level. A new cluster gets it a moment after its start, so this waits a
-    /// little.
+    /// Whether the cluster has this feature level. A new cluster gets it a moment after its start, so this
+    /// waits a little.
     #[boxed]
     pub async fn reaches_level(&self, level: Level) -> bool {
         let until = now() + DECIDED_WITHIN / 2;

@@ -27,7 +27,7 @@ pub struct Decisions {
 }
 
 impl Decisions {
-    /// Open decisions for so many commands.
+    /// Creates one open decision for each command.
     pub fn new(commands: usize) -> Rc<Decisions> {
         let made = RefCell::new(vec![Decision::Unknown; commands]);
         Rc::new(Decisions { made, open: Cell::new(commands), all_made: Notify::new() })

@@ -31,7 +31,8 @@ struct Balance {
 }
 
 impl Quorum {
-    /// Sets or ends a goal. Below the level of settings there are none, and clients repeat their requests.
+    /// Sets or ends a goal. Below the feature level that has settings, no goals are stored, and clients
+    /// repeat their requests.
     pub(crate) async fn set_goal(&self, key: String, value: Option<String>) -> Result<(), QuorumError> {
         let is_due =
             self.cluster().level >= levels::SETTINGS && self.cluster().settings.0.get(&key) != value.as_ref();

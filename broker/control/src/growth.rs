@@ -142,7 +142,7 @@ pub(crate) fn replicas_in_settings(cluster: &Cluster, topic: TopicId) -> u32 {
     ReplicaSettings::of(&cluster.topics[&topic].settings.others).replicas.unwrap_or(1)
 }
 
-/// The command that moves `min.insync.replicas` to a majority of so many replicas. `None` if the settings
+/// The command that moves `min.insync.replicas` to a majority of `replicas`. `None` if the settings
 /// were chosen for that number: a value that an operator has set stays until the number changes.
 pub(crate) fn settings_for_replicas(cluster: &Cluster, topic: TopicId, replicas: u32) -> Option<Command> {
     let seen = &cluster.topics[&topic].settings;

@@ -1,4 +1,4 @@
-//! An operator holds the level of the cluster. Earlier releases could not read that in the metadata log, so
+//! An operator holds the feature level. Earlier releases could not read that in the metadata log, so
 //! each node has the decision in a file, and takes over the newest one from the others.
 
 use ringlog_broker_base::limits::{DECIDED_WITHIN, DISK_RETRY_AFTER, QUORUM_TICK};

@@ -1,4 +1,4 @@
-//! The level of the cluster rises when all nodes know the next one. [`levels`] says what a level is.
+//! The feature level rises when all nodes know the next one. [`levels`] says what a level is.
 //!
 //! Invariants:
 //! - The metadata log gets a level only after the data directory of each registered node names it. So an
@@ -28,7 +28,7 @@ use ringlog_replication::readiness::Readiness;
 
 use crate::quorum::Quorum;
 
-/// Why the level does not rise.
+/// Why the feature level does not rise.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
     /// The cluster has the newest level.
@@ -99,7 +99,8 @@ impl Quorum {
         result
     }
 
-    /// Raises the level of the cluster as its leader, and that of this data directory as its leader wants it.
+    /// Raises the cluster's feature level while this node leads the quorum. Also raises the feature level of
+    /// this data directory when the leader asks for that.
     pub(crate) async fn raise_level_regularly(&self) {
         self.load_hold().await;
         loop {

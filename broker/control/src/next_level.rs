@@ -1,4 +1,4 @@
-//! What this node knows about the next level of its cluster. `level.rs` has the rules.
+//! What this node knows about the next feature level of its cluster. `level.rs` has the rules.
 //!
 //! Invariant: a node passes a hold on only after it has stored it, and never stores an older one.
 

@@ -79,7 +79,7 @@ impl OpenProposals {
         self.appended.take().into_values().for_each(|answer| answer(Decision::Unknown));
     }
 
-    /// The numbers for so many proposals to another node.
+    /// Reserves the numbers for `count` proposals to another node.
     pub fn take_numbers(&self, count: usize) -> Range<u64> {
         let first = self.last_number.get() + 1;
         self.last_number.set(first + count as u64);

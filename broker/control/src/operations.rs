@@ -1,5 +1,5 @@
 //! What operators ask of a cluster: to drain, empty and remove nodes, to move partitions, to elect a
-//! leader that may lack records, and to decide about the level.
+//! leader that may lack records, and to decide about the feature level.
 
 use ringlog_broker_base::limits::{DECIDED_WITHIN, PEER_RETRY_AFTER};
 use ringlog_protocol::messages::{ChangeCluster, UpgradeAction, UpgradeReply};
@@ -90,10 +90,10 @@ pub enum OperationError {
     /// A setting of the cluster is unknown, or cannot have a value.
     #[error("{0}")]
     Setting(String),
-    /// The level of the cluster is too low for its settings.
+    /// The feature level of the cluster is too low for its settings.
     #[error("this needs level {0} of the cluster; `ringlog cluster upgrade` shows what holds it back")]
     NoSettings(Level),
-    /// The level of the cluster cannot rise.
+    /// The feature level of the cluster cannot rise.
     #[error("the level of the cluster does not rise: {0}")]
     Level(#[from] Obstacle),
     /// The metadata quorum has not made the change.
@@ -140,7 +140,7 @@ impl Quorum {
         Ok(0)
     }
 
-    /// Decides about the level of the cluster, and describes the releases of its nodes. Only the leader of
+    /// Decides about the feature level, and describes the releases of its nodes. Only the leader of
     /// the quorum knows them.
     ///
     /// # Errors

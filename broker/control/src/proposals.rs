@@ -48,7 +48,7 @@ impl Quorum {
             let proposed = open.iter().map(|place| &commands[*place]);
             let made = match self.leader().1 {
                 Some(leader) if leader == self.me().node => {
-                    // A registration is encoded for the level of the cluster, so that must be known.
+                    // A registration is encoded for the cluster's feature level, so that must be known.
                     if !self.standing.is_registered() {
                         self.applies_earlier_entries().await;
                     }
@@ -92,7 +92,7 @@ impl Quorum {
         let Some(session) = self.parts.replicas.session_with(leader) else { return Vec::new() };
         let decisions = Decisions::new(commands.len());
         let numbers = self.proposals.take_numbers(commands.len());
-        // This node may not know the level of the cluster yet. The leader encodes the entry again.
+        // This node may not know the cluster's feature level yet. The leader encodes the entry again.
         let level = session.newest.min(levels::newest());
         for (place, command) in commands.enumerate() {
             let number = numbers.start + place as u64;
@@ -148,7 +148,7 @@ impl Quorum {
         self.proposals.add_first(Proposal { command, encoded, answer });
     }
 
-    /// The level for which entries are encoded.
+    /// The feature level for which entries are encoded.
     fn entry_level(&self) -> Level {
         self.cluster().level
     }

@@ -114,7 +114,7 @@ impl Quorum {
             && self.parts.info.listeners.keys().any(is_named)
     }
 
-    /// A start registers only once, so the level must rise before that.
+    /// A node registers only once in each start, so the feature level must rise before that.
     async fn level_for_listeners(&self) {
         let until = now() + LISTENERS_STORED_WITHIN;
         while self.awaits_level() && now() < until {
@@ -217,7 +217,8 @@ impl Quorum {
         self.cluster().nodes.get(&self.me().node).is_some_and(|known| self.is_this_start(&known.info))
     }
 
-    /// Whether a registration is that of this process. It may lack what an earlier level cannot store.
+    /// Whether a registration is that of this process. It may lack what an earlier feature level cannot
+    /// store.
     pub(crate) fn is_this_start(&self, info: &NodeInfo) -> bool {
         info.data == self.me().data && Start::of(info) == Start::of(&self.parts.info)
     }

@@ -29,7 +29,7 @@ impl Quorum {
     pub async fn change_settings(&self, changes: SettingChanges) -> Result<(), OperationError> {
         self.catch_up().await;
         let mut changes = checked(&self.cluster(), changes).map_err(OperationError::Setting)?;
-        // Kafka's tools remove limits that they have never set, also below the level.
+        // Kafka's tools remove limits that they have never set, even if the feature level is too low.
         changes.retain(|(key, value)| value.is_some() || self.cluster().settings.has(key));
         if changes.is_empty() {
             return Ok(());

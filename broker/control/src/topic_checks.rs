@@ -78,7 +78,7 @@ pub fn check_alone(config: &BTreeMap<String, String>) -> Result<(), TopicError> 
     Ok(())
 }
 
-/// Checks that a node or a cluster can have so many more partitions.
+/// Checks that a node or a cluster with `taken` partitions has room for `more`.
 pub fn check_room(taken: usize, more: u32) -> Result<(), TopicError> {
     let left = MAX_PARTITIONS.saturating_sub(taken);
     if more as usize > left { Err(TopicError::TooManyPartitions { left }) } else { Ok(()) }

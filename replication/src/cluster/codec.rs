@@ -4,8 +4,8 @@
 //! own archive. One archive for the whole enum would be as large as the largest kind, and a new kind would
 //! change the layout of the existing ones.
 //!
-//! The first byte is the level that a node needs to read the entry: see [`levels`]. So a kind can get another
-//! layout at a later level, and the earlier one is still read.
+//! The first byte is the feature level that a node needs to read the entry: see [`levels`]. So a kind can get
+//! another layout at a later level, and the earlier one is still read.
 
 use ringlog_reactor::cold::ColdCollect;
 use rkyv::api::high::{HighDeserializer, HighSerializer, HighValidator};
@@ -37,7 +37,7 @@ pub enum DecodeError {
     Malformed,
 }
 
-/// Encodes a command for a cluster of this level.
+/// Encodes a command for a cluster of this feature level.
 pub fn encode(command: &Command, level: Level) -> Vec<u8> {
     match command.clone() {
         Command::Snapshot(cluster) => cluster.encode(),

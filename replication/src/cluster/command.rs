@@ -154,7 +154,8 @@ pub enum Command {
         /// The node that leads.
         node: NodeId,
     },
-    /// Raises the level of the cluster. Each node knows the new level, and its data directory says so.
+    /// Raises the feature level of the cluster. Each node knows the new level, and its data directory says
+    /// so.
     SetLevel(Level),
     /// Changes users, ACLs and quotas.
     ChangeAccess(AccessChanges),

@@ -1,5 +1,5 @@
 //! The settings and queues of groups, and the further logs that queues give to a topic. Members and offsets
-//! of groups are elsewhere. All of this needs level 3.
+//! of groups are elsewhere. All of this needs feature level 3.
 //!
 //! Invariants:
 //! - The topic of each queue exists, and has state logs.

@@ -1,7 +1,7 @@
 //! The settings of a cluster, and the goals that the leader of its quorum works towards.
 //!
 //! Both are texts in one map, which the metadata log changes without a look into them. So a later release can
-//! add keys without a new level, if nodes that ignore them do no harm.
+//! add keys without a new feature level, if nodes that ignore them do no harm.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

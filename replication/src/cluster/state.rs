@@ -33,7 +33,7 @@ pub struct PartitionId {
 }
 
 impl PartitionId {
-    /// The shard that owns the partition on a node with so many shards. Neighbouring partitions are on
+    /// The shard that owns the partition on a node with `shards` shards. Neighbouring partitions are on
     /// different shards, and so are the first partitions of different topics.
     pub fn shard(self, shards: u32) -> u32 {
         ((self.topic + u64::from(self.index)) % u64::from(shards)) as u32

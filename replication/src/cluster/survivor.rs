@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use crate::cluster::state::{Cluster, Partition, PartitionId};
 use crate::quorum::voter::{Epoch, NodeId, Voter};
 
-/// The nodes that are lost may have elected so many more leaders.
+/// Leader epochs are raised by this much, because the lost nodes may have elected more leaders.
 const SKIPPED_EPOCHS: Epoch = 1_000_000;
 
 /// The log of a partition on the disk that is left.

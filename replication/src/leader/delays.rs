@@ -2,15 +2,16 @@
 
 use crate::lag::Lag;
 
-/// A follower has stalled when it is so many times as late as usual.
+/// A follower has stalled when its delay is this many times the usual one.
 const TIMES_USUAL: u64 = 10;
-/// After its first stall, a follower must keep up for so many milliseconds. Each further stall doubles that.
+/// After its first stall, a follower must keep up for this many milliseconds. Each further stall doubles
+/// that.
 const FIRST_CALM_MS: u64 = 1_000;
 const LONGEST_CALM_MS: u64 = 8_000;
-/// A follower is awaited again after so many milliseconds, also if it has never kept up for long. Otherwise a
-/// busy machine could cost a partition one replica forever.
+/// A follower is awaited again after this many milliseconds, also if it has never kept up for long. Otherwise
+/// a busy machine could cost a partition one replica forever.
 pub const LONGEST_PROBATION_MS: u64 = 30_000;
-/// After so many milliseconds without a stall, the next one counts as the first.
+/// After this many milliseconds without a stall, the next one counts as the first.
 const FORGIVEN_MS: u64 = 60_000;
 
 /// How long a node usually takes to store a batch and to report that. It follows the median, so a few stalls

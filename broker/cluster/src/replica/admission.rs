@@ -90,12 +90,13 @@ impl Replicas {
         }
     }
 
-    /// Whether a node is connected, and knows only the first level.
+    /// Whether a node is connected, and knows only the first feature level.
     pub fn has_first_level(&self, node: Voter) -> bool {
         self.sessions.inbound().iter().any(|session| session.peer == node && session.newest == levels::FIRST)
     }
 
-    /// Ends the sessions of nodes that do not know the level of the cluster. Such nodes have not registered.
+    /// Ends the sessions of nodes that do not know the cluster's feature level. Such nodes have not
+    /// registered.
     pub(super) fn end_earlier_sessions(&self) {
         let level = self.cluster().level;
         self.sessions.end_inbound(|session| session.newest < level);

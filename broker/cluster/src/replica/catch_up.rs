@@ -51,7 +51,7 @@ pub struct CatchUp {
 }
 
 impl CatchUp {
-    /// A cursor has a backlog of so many offsets to send.
+    /// Queues the cursor of a partition that has a backlog of `offsets` offsets to send.
     pub fn enqueue(&self, offsets: i64, partition: PartitionId) {
         self.queue.borrow_mut().insert((offsets, partition));
         self.changed.notify_all();
@@ -92,7 +92,7 @@ impl CatchUp {
         self.rates.borrow().0.iter().map(|bucket| bucket.debt()).max().filter(|debt| !debt.is_zero())
     }
 
-    /// The read for a slot in the window has ended. So many bytes were sent, up to the offset `end`.
+    /// The read for a slot in the window has ended. `bytes` bytes were sent, up to the offset `end`.
     pub fn read(&self, partition: PartitionId, end: Offset, bytes: usize) {
         self.used.set(self.used.get() - FEED_BYTES + bytes);
         if bytes > 0 {

@@ -1,7 +1,8 @@
 //! Lets the log of a follower begin where that of its leader does.
 //!
 //! A log can only begin at an offset that is in its segments. Records that a client has deleted may still be
-//! in memory, so those are flushed first. Otherwise near readers and the next leader would serve them again.
+//! in memory, so those are flushed first. Otherwise follower fetching and the next leader would serve them
+//! again.
 //!
 //! Invariant: a client's deletion is answered when each in-sync follower has the new start, because any of
 //! them may lead next. Tested by `deleted_records_stay_deleted_when_the_leader_fails_after_its_answer`.

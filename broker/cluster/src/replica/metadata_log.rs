@@ -43,9 +43,9 @@ pub trait MetadataLog {
     fn denied(&self, reason: String);
     /// The process of another node has ended.
     fn ended(&self, node: Voter);
-    /// What this node says about itself and the next level.
+    /// What this node reports about itself and the next feature level.
     fn readiness(&self) -> Readiness;
-    /// What another node says about itself and the next level.
+    /// What another node reports about itself and the next feature level.
     fn heard_readiness(&self, session: &Rc<Session>, readiness: Readiness);
     /// A packet for the quorum was received.
     fn received(&self, session: &Rc<Session>, packet: Packet);

@@ -64,7 +64,7 @@ impl Replicas {
         self.probe(&session, PROBE_BYTES).await
     }
 
-    /// Whether a probe with so many bytes is answered in time. The other node has then handled all earlier
+    /// Whether a probe of `bytes` bytes is answered in time. The other node has then handled all earlier
     /// packets of the session.
     pub(super) async fn probe(&self, session: &Rc<Session>, bytes: usize) -> bool {
         let deadline = now() + PROBED_WITHIN;

@@ -244,7 +244,7 @@ impl Replicas {
         }
     }
 
-    /// What this node says about itself and the next level of the cluster. Only on shard 0.
+    /// What this node reports about itself and the next feature level. Only on shard 0.
     pub(super) fn readiness(&self) -> Option<Readiness> {
         self.metadata_log().map(|log| log.readiness())
     }

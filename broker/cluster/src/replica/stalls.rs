@@ -12,7 +12,7 @@ use ringlog_replication::quorum::voter::NodeId;
 
 use super::role::Replica;
 
-/// A shard logs the stalls of one node at most so often.
+/// A shard logs the stalls of one node at most this often.
 const LOG_EVERY_MS: u64 = 10_000;
 
 /// What a shard knows about the speed of its followers.

@@ -11,7 +11,8 @@ use ringlog_storage::PartitionId;
 use super::role::Replica;
 use super::role_table::RoleTable;
 
-/// No event reports corruption that a read has found. So each review also looks at one of so many replicas.
+/// No event reports corruption that a read has found. So the reviews also check all replicas in turn, and
+/// this many reviews cover all of them.
 const REVIEWS_FOR_ALL: usize = 20;
 
 /// The replicas that the next review looks at.

@@ -126,7 +126,7 @@ impl Controller {
         self.metadata.borrow()
     }
 
-    /// The data directory may have data of this level from now on. Earlier releases refuse it then.
+    /// The data directory may have data of this feature level from now on. Earlier releases refuse it then.
     ///
     /// # Errors
     /// If that is not durable.

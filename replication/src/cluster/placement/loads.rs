@@ -105,7 +105,7 @@ impl<'a> Loads<'a> {
         loads
     }
 
-    /// Prepares the placement of so many new partitions, of a topic with these settings.
+    /// Prepares the placement of `partitions` new partitions, of a topic with these settings.
     pub fn for_new(self, settings: &'a BTreeMap<String, String>, partitions: u32) -> Loads<'a> {
         let is_able =
             |node: &&NodeId| may_lead(&self.cluster.nodes[node]) && !self.cluster.is_far(settings, **node);

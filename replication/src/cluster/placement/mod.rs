@@ -150,7 +150,7 @@ pub fn towards(cluster: &Cluster, moves: Vec<Move>, node: NodeId, by: NodeId) ->
     moves.into_iter().filter_map(redirect).collect()
 }
 
-/// Returns moves after which each partition of a topic has at least so many replicas. Partitions that move
+/// Returns moves after which each partition of a topic has at least `wanted` replicas. Partitions that move
 /// or have no leader are left out. Only this topic is looked at, so the cost does not grow with the others.
 pub fn widen(cluster: &Cluster, topic: TopicId, wanted: usize) -> Vec<Move> {
     let usage = Usage::default();
