@@ -12,7 +12,7 @@ pub enum Order {
     None,
     /// A record is delivered when all earlier ones of its key are durably done.
     Key,
-    /// As `Key`, and a dead record is parked: its key waits until a person redrives or discards it.
+    /// As `Key`, and a dead record is parked: its key waits until an operator redrives or discards it.
     KeyStrict,
 }
 

@@ -41,7 +41,7 @@ pub enum Stored {
         /// Why the record is dead.
         cause: Cause,
     },
-    /// The record has its dead letter, and its key waits for a person.
+    /// The record has its dead letter, and its key waits for an operator.
     Parked {
         /// How often the record was delivered.
         deliveries: u32,

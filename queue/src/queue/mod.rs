@@ -55,7 +55,7 @@ pub struct Counts {
     pub delayed: usize,
     /// The records that wait for their dead letter.
     pub archiving: usize,
-    /// The dead records whose keys wait for a person.
+    /// The dead records whose keys wait for an operator.
     pub parked: usize,
 }
 

@@ -1,4 +1,4 @@
-//! What a person does with dead records: makes them ready again, or lets their keys go on.
+//! What an operator does with dead records: makes them ready again, or unblocks their keys.
 
 use thiserror::Error;
 
@@ -75,7 +75,7 @@ impl Queue {
         Ok(true)
     }
 
-    /// The state of a record that a person may change now.
+    /// The state of a record that an operator may change now.
     fn stored_of(&self, offset: i64) -> Result<Option<Stored>, NotNow> {
         let stored = match self.open.get(offset) {
             Some(record) => record.stored(),
@@ -93,7 +93,7 @@ impl Queue {
         }
     }
 
-    /// What holds records up, if a person can help. The time grows with the window.
+    /// What blocks records, if an operator can remove the cause. The cost of a call grows with the window.
     pub fn holdup(&self) -> Option<Holdup> {
         let parked = || self.open.iter().find(|(_, record)| record.state == State::Parked);
         if let Some((offset, _)) = (self.open.parked() > 0).then(parked).flatten() {

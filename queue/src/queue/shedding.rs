@@ -19,7 +19,7 @@ impl Queue {
         self.open.first_ready()
     }
 
-    /// Makes a record dead, if it is the [`head`](Queue::head). Without a letter it is done at once.
+    /// Makes a record dead, if it is the [`head`](Queue::head). Without a dead letter, it is done at once.
     pub fn shed(&mut self, offset: i64, gets_letter: bool) -> bool {
         let is_head = self.head() == Some(offset);
         if is_head && gets_letter {

@@ -150,7 +150,7 @@ pub async fn change(shard: &Shard, caller: &Caller, changes: Vec<Change>) -> Res
     stored
 }
 
-/// As [`change`]. The old password of each changed user stays valid for so long.
+/// As [`change`]. The old password of each changed user stays valid for `old_valid_ms`.
 #[boxed]
 pub async fn change_keeping_passwords(
     shard: &Shard,

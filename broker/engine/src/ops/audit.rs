@@ -22,7 +22,7 @@ use super::owners::{elsewhere, led, locate};
 use super::topics::create_anywhere;
 use crate::shard::state::Shard;
 
-/// So many of the longest records fit into a packet between nodes.
+/// This many of the longest records fit into a packet between nodes.
 const RECORDS_TOGETHER: usize = 64;
 
 #[derive(Serialize)]
@@ -59,7 +59,8 @@ pub async fn write(shard: Rc<Shard>) {
 }
 
 async fn store(shard: &Shard, batch: Bytes) -> Result<(), ErrorKind> {
-    // A new cluster gets the level in its first seconds, and an older one at the end of its upgrade.
+    // A new cluster gets the needed feature level in its first seconds, and an older one at the end of its
+    // upgrade.
     while shard.replicas().is_some_and(|replicas| replicas.cluster().level < levels::SECTIONS) {
         sleep(PEER_RETRY_AFTER).await;
     }

@@ -1,9 +1,9 @@
 //! Readers at a leader that may have been replaced.
 //!
-//! Such a leader has lost the contact with the metadata quorum. If the other nodes have elected another one,
-//! readers must go there. If a majority of the nodes is lost, there is no other leader, and this one has all
-//! committed records. It does not know which is the case, but its clients can ask the other nodes. So it
-//! sends each client away for some time. One that still comes back may read.
+//! Such a leader has lost contact with the metadata quorum. If the other nodes have elected a new leader,
+//! readers must go there. If a majority of the nodes is lost, there is no new leader, and this one has all
+//! committed records. The leader cannot distinguish these cases, but its clients can ask the other nodes. So
+//! it refuses each client for some time. A client that still comes back after that may read.
 
 use std::cell::Cell;
 

@@ -93,7 +93,7 @@ pub fn led<A>(shard: &Shard, id: Allowed<A, PartitionId>) -> Result<AllowedParti
     readable(shard, id, false)
 }
 
-/// As [`led`], for a reader. `is_last_resort`: also if another node may lead the partition now.
+/// As [`led`], for a reader. With `is_last_resort`, it succeeds even if another node may be the leader.
 pub fn readable<A>(
     shard: &Shard,
     id: Allowed<A, PartitionId>,

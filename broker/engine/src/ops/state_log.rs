@@ -233,7 +233,7 @@ impl StateLog {
         Some(())
     }
 
-    /// A write has ended. So many of its bytes are durable.
+    /// Notes that a write has ended, and that `bytes` of its bytes are durable.
     pub fn ended(&self, bytes: usize) {
         self.note_written(bytes);
         self.writes.set(self.writes.get().checked_sub(1).expect("each write ends once"));

@@ -267,7 +267,8 @@ pub async fn alter_all(
     merge(checked, results)
 }
 
-/// Checks whether a topic can have so many partitions, as far as that is possible without a change.
+/// Checks whether a topic can have the requested number of partitions, as far as that is possible without a
+/// change.
 pub fn check_growth(shard: &Shard, wanted: &Allowed<to::AddPartitions, Growth>) -> Result<(), TopicError> {
     let (name, partitions) = (&wanted.name, wanted.partitions);
     if is_internal(name) {

@@ -92,12 +92,12 @@ async fn store(shard: &Shard, queue: &LiveQueue, target: &str, letter: Letter) -
             .filter(|record| record.offset(batch.header()) == letter.offset)
     });
     let batch = batch_of(queue, letter, record, limit)?;
-    // The next leader stores the letter, if this one has been replaced during the read.
+    // The next leader stores the dead letter, if this one has been replaced during the read.
     queue.check_running()?;
     unless_offline(shard, id, requests::append(shard, id, &batch).await).map(drop)
 }
 
-/// The batch with a dead record, if its letter is to have a copy and the log still has it.
+/// The batch with a dead record, if the dead letter must contain a copy and the log still has it.
 async fn source_of(queue: &LiveQueue, offset: i64) -> Result<Option<Rc<IndexedBatch>>, QueueError> {
     if !queue.config().copies_dead_records {
         return Ok(None);
@@ -110,7 +110,7 @@ async fn source_of(queue: &LiveQueue, offset: i64) -> Result<Option<Rc<IndexedBa
     Ok(Some(queue.records.indexed(&header_of(&batch), batch).await?))
 }
 
-/// A letter that is too large loses the value of its record, and then its key and headers.
+/// A dead letter that is too large loses the value of its record, and then its key and headers.
 fn batch_of(
     queue: &LiveQueue,
     letter: Letter,

@@ -14,7 +14,7 @@ use crate::ops::access::Allowed;
 use crate::ops::permissions::to;
 use crate::shard::state::Shard;
 
-/// What becomes of dead records.
+/// What to do with dead records.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Fate {
     /// The records are ready for a first delivery.

@@ -14,7 +14,7 @@ use ringlog_storage::ReadError;
 use super::live::LiveQueue;
 use super::records::header_of;
 
-/// So many records are looked at before other tasks of the core get their turn.
+/// This many records are checked before other tasks of the core get their turn.
 const RECORDS_IN_ONE_TURN: u32 = 256;
 
 /// Starts the task of a queue, if its settings need one and it has none.

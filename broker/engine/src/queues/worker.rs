@@ -310,8 +310,8 @@ impl Worker {
         Ok(())
     }
 
-    /// Says what became of one delivery of some records. `reason` is for their dead letters. Returns whether
-    /// the reply must wait for [`Worker::when_stored`].
+    /// Records the outcome of one delivery of some records. `reason` is for their dead letters. Returns
+    /// whether the reply must wait for [`Worker::when_stored`].
     ///
     /// # Errors
     /// If nothing was settled.

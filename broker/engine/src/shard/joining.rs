@@ -1,4 +1,4 @@
-//! Producers that ask whether their transaction has a partition.
+//! Producers that wait to learn whether a partition is part of their transaction.
 //!
 //! Before the first batch of a transaction, the owner of the partition asks the transaction's coordinator. If
 //! the transaction ends before the answer comes, the answer does not count: the batch would come after the
@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use ringlog_reactor::marks::mutant;
 use ringlog_storage::PartitionId;
 
-/// Producers that ask whether their transaction has a partition.
+/// The producers whose request to the transaction coordinator is in flight, each with its partition.
 #[derive(Default)]
 pub struct Joining {
     asking: RefCell<BTreeSet<(PartitionId, i64)>>,

@@ -187,7 +187,7 @@ impl Shard {
         self.replicas.as_ref().is_none_or(|replicas| replicas.has_contact())
     }
 
-    /// Whether this node serves queues. A cluster needs a level for them.
+    /// Whether this node serves queues. In a cluster, that depends on the feature level.
     pub fn has_queues(&self) -> bool {
         self.replicas().is_none_or(|replicas| replicas.cluster().level >= levels::QUEUES)
     }

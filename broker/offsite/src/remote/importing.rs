@@ -44,7 +44,7 @@ use super::registry::{Imported, Remote, Work};
 enum Failure {
     /// The next round may work.
     Passing(String),
-    /// An object is missing or damaged.
+    /// An object is missing or corrupt.
     Lasting(String),
 }
 

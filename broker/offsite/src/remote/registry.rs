@@ -115,7 +115,7 @@ pub struct Imported {
     pub partitions: BTreeMap<u64, BTreeSet<u32>>,
     /// The logs of groups that have the offsets.
     pub groups: BTreeSet<u32>,
-    /// Messages about what is missing or damaged.
+    /// Messages about what is missing or corrupt.
     pub obstacles: Vec<String>,
 }
 

@@ -33,7 +33,8 @@ async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
         let begun_ms = LastPoint::announced(shard).map_or(0, |(_, time_ms)| time_ms);
         // The clock of another node, or a jump of this one, may have put the last point into the future.
         let left_ms = every_ms.saturating_sub(wall_clock_ms().abs_diff(begun_ms));
-        // A point of a cluster that is half restored would be the newest one at the address.
+        // Writes no restore point during a restore of the whole cluster: a point of the half-restored cluster
+        // would become the newest one in the object store.
         let may_be_restored = match Restore::shared(shard) {
             Ok(restore) => restore.is_some_and(|restore| restore.topic.is_none()),
             Err(_) => true,

@@ -24,7 +24,7 @@ use super::described::{Described, DescribedMember};
 use super::member::{Join, JoinReply, Joined, Member, SyncReply};
 use crate::ops::error::ErrorKind;
 
-/// The first generation of a group waits so long for more members (Kafka: 3 s).
+/// The first generation of a group waits this long for more members (Kafka: 3 s).
 const FIRST_JOIN_WAIT: Duration = Duration::from_millis(300);
 /// What [`new_id`] adds to the name of a client. The id must fit into a string of the log.
 const ID_SUFFIX_BYTES: usize = 33;

@@ -31,7 +31,7 @@ use super::member::{Heard, Heartbeat};
 use crate::coordinators::topic_id::{topic_of, uuid_of};
 use crate::ops::error::ErrorKind;
 
-/// A member that is silent for so long is lost, as in Kafka.
+/// A member that is silent for this long is removed, as in Kafka.
 pub const SESSION: Duration = Duration::from_secs(45);
 /// How often members send heartbeats (Kafka: 5 s).
 pub const HEARTBEAT: Duration = Duration::from_secs(3);

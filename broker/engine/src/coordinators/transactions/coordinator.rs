@@ -625,7 +625,7 @@ fn end_in_journal(shard: &Shard, partition: PartitionId, marker: Marker) -> Opti
     Some(stored)
 }
 
-/// Until when a transaction may be open that began so long ago. Later changes of the wall clock do not count.
+/// The deadline of a transaction that began `age_ms` ago. Later changes of the wall clock do not count.
 fn end_of(transaction: &Transaction, age_ms: i64) -> Instant {
     let longest = i64::from(transaction.timeout_ms);
     let passed = age_ms.clamp(0, longest);
