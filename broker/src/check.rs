@@ -36,28 +36,28 @@ const NAMES: [&[&str]; 9] = [
     &["journal", "topics", SIDE_FILES, ACCEPT_LOSS],
 ];
 
-/// Why a folder could not be checked.
+/// Why a data directory could not be checked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckError {
     /// The directory cannot be read.
     #[error("cannot check the data folder {}: {source}", path.display())]
     Folder {
-        /// The folder.
+        /// The data directory.
         path: PathBuf,
         /// Why.
         source: std::io::Error,
     },
-    /// A broker uses the folder.
+    /// A broker uses the data directory.
     #[error("the data folder {} is in use by a broker; stop it first", path.display())]
     InUse {
-        /// The folder.
+        /// The data directory.
         path: PathBuf,
     },
-    /// The folder has no file of Ringlog.
+    /// The data directory has no file of Ringlog.
     #[error("{} has no files of Ringlog; choose the data folder with --data", path.display())]
     NothingThere {
-        /// The folder.
+        /// The data directory.
         path: PathBuf,
     },
 }
@@ -65,7 +65,7 @@ pub enum CheckError {
 /// The result of a check.
 #[derive(Debug, Clone, Default)]
 pub struct FolderReport {
-    /// The folder.
+    /// The data directory.
     pub data_dir: PathBuf,
     /// The names of the topics, by id.
     pub topics: BTreeMap<u64, String>,
@@ -100,7 +100,7 @@ impl FolderReport {
 /// Checks a data directory that no broker uses. Runs on a reactor, also in the simulation.
 ///
 /// # Errors
-/// If the folder cannot be checked. Corruption is not an error; it is in the report.
+/// If the data directory cannot be checked. Corruption is not an error; it is in the report.
 pub async fn check(
     data_dir: &Path,
     progress: &mut dyn FnMut(CheckProgress),
@@ -135,8 +135,8 @@ pub async fn check(
     Ok(found)
 }
 
-/// Locks the folder, so that no broker can start during the check. On a read-only file system no broker can
-/// run, so no lock is needed.
+/// Locks the data directory, so that no broker can start during the check. On a read-only file system no
+/// broker can run, so no lock is needed.
 fn lock(data_dir: &Path) -> Result<Option<fs::LockedFile>, CheckError> {
     match fs::lock(data_dir.join(LOCK_NAME)) {
         Ok(Some(lock)) => Ok(Some(lock)),

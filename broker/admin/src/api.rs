@@ -1,9 +1,9 @@
 //! Decides who may use the paths with records, and passes their requests to `ringlog_broker_http`.
 //!
 //! Invariants:
-//! - These paths need a login whenever the ports for records do, also from this machine.
+//! - These paths need authentication whenever the ports for records do, also from this machine.
 //! - Other machines get them only with `--console`, so an upgrade opens no records on a port that was opened
-//!   for metrics. Without a login they also need `--insecure`.
+//!   for metrics. Without authentication, they also need `--insecure`.
 //! - A page of another site cannot make a browser change anything.
 //!
 //! Tested by `this_machine_needs_a_login_for_records`,
@@ -208,7 +208,7 @@ impl Gate {
     }
 }
 
-/// The checks that need no login.
+/// The checks that need no authentication.
 fn check_request(
     headers: &HeaderMap,
     hosts: &Hosts,
@@ -267,7 +267,7 @@ fn check_setting(console: Console, caller: &Caller, changes: bool) -> Result<(),
     guards::check_tls(caller).map_err(problem)
 }
 
-/// A client without a login must not get more here than the operator has opened on purpose.
+/// An unauthenticated client must not get more here than the operator has opened on purpose.
 fn check_stranger(caller: &Caller) -> Result<(), Problem> {
     match caller.listener.authentication {
         _ if caller.proof != Proof::None || caller.is_local || caller.listener.is_insecure => Ok(()),

@@ -40,7 +40,7 @@ pub struct Metric<T> {
     pub fill: fn(&T, &mut Series<'_>),
 }
 
-/// Takes the series of one family.
+/// Writes the series of one metric family to the page.
 pub struct Series<'a> {
     page: &'a mut String,
     name: &'static str,

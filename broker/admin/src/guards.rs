@@ -139,7 +139,7 @@ pub async fn log_in(
             Ok(None) | Err(Refused::Failed) => return Err(refused(FAILED.to_owned())),
         };
     } else if caller.needs_login() {
-        // Browsers and some tools first ask without a login, so this is no failure for metrics.
+        // Browsers and some tools first ask without credentials, so metrics do not count a failure.
         security.audit.tried(&caller, "login", NO_LOGIN, Some("it does not log in at the admin port"));
         return Err(login_needed());
     }

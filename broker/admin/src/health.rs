@@ -64,7 +64,7 @@ pub fn faults(report: &ClusterReport) -> Vec<String> {
         (!report.has_leader).then(|| "the metadata quorum has no leader".to_owned()),
         partitions(report.without_leader, "without a leader"),
         partitions(report.under_replicated, "with a replica out of sync"),
-        // With all replicas in sync, only their racks can be too few.
+        // All replicas are in the ISR, so only the number of their racks can be too low.
         partitions(report.under_min_insync, "in fewer racks than min.insync.racks")
             .filter(|_| report.under_replicated + report.without_leader == 0),
     ];

@@ -20,7 +20,7 @@ use ringlog_reactor::cold::{ColdCollect, ColdSort};
 pub type TopicRow = [f32; 3];
 /// The lag in records and in seconds, and the jobs that are out and delayed. NaN means unknown.
 pub type GroupRow = [f32; 4];
-/// A [`TopicRow`], the busiest core, and the histograms of acknowledgements and of synced writes.
+/// A [`TopicRow`], the busiest core, and the histograms of acknowledgements and of fsyncs.
 type NodeRow = [f32; 4 + 2 * BUCKETS];
 
 /// The busiest topics or groups, by the hash of their name, sorted by that hash.

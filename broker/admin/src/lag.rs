@@ -40,7 +40,8 @@ pub struct Lags {
     waits: Waits,
 }
 
-/// For each group with members: since when it has had records left at a committed offset.
+/// For each group with members, by partition and committed offset: the time since which the group has had lag
+/// at that offset.
 type Waits = BTreeMap<String, BTreeMap<(PartitionId, i64), Instant>>;
 
 /// The lag of one group.

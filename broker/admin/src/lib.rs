@@ -12,8 +12,8 @@
 //!
 //! Invariants:
 //! - No core waits for this thread, and no core works for it for long without a pause (`pace`).
-//! - A core works on at most one report of each kind, however many clients ask (`refreshed`). Only logins are
-//!   checked for each request.
+//! - A core works on at most one report of each kind, however many clients ask (`refreshed`). Only
+//!   credentials are checked for each request.
 //!
 //! Tested by `the_core_asks_the_kernel_for_news_during_a_long_walk`, `requests_share_a_value` and
 //! `work_that_hangs_is_not_begun_again_and_leaves_the_old_value`.

@@ -24,7 +24,7 @@ struct Known {
     until: Instant,
 }
 
-/// The recent logins, by a hash with two secret keys. So no password stays in memory.
+/// Recent authentications, indexed by a hash with two secret keys, so that no password stays in memory.
 #[derive(Default)]
 pub struct Logins {
     keys: [RandomState; 2],

@@ -65,7 +65,7 @@ pub struct Slot {
     pub busy: f32,
     /// The rate of acknowledgements in each bucket of [`Latencies`].
     pub acks: Vec<f32>,
-    /// The rate of synced writes in each bucket.
+    /// The rate of fsyncs in each bucket.
     pub syncs: Vec<f32>,
 }
 

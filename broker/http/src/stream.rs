@@ -57,7 +57,7 @@ pub async fn open(call: Call) -> Answer {
     {
         write_record(&mut chunk, &reading, &record);
     }
-    // The client connects again when its login has ended, with a new token.
+    // The client connects again when its authentication has expired, with a new token.
     let lifetime = call.user.caller.expires.map_or(Duration::MAX, |end| end - now());
     let (chunks, mut receiver) = mpsc::channel(1);
     tokio::spawn(async move {

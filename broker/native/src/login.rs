@@ -27,7 +27,7 @@ fn required() -> HelloError {
     (ErrorCode::AuthenticationRequired, message.to_owned())
 }
 
-/// Lets a client log in, if it wants to or must. `None`: it was refused.
+/// Authenticates a client, if it asks for that or the listener requires it. `None`: it was refused.
 #[boxed]
 pub async fn admit(
     stream: &Stream,

@@ -11,7 +11,7 @@ use super::line::{Line, Status};
 /// Journals take about 128 MiB a shard. With less free space than this, the disk is soon full.
 const ENOUGH_FREE_BYTES: u64 = 2 << 30;
 
-/// One line for each check. Only one line if the folder cannot be used.
+/// One line for each check. Only one line if the data directory cannot be used.
 pub fn lines(data_dir: &Path) -> Vec<Line> {
     let folder = nearest(data_dir);
     let writable = writable(data_dir, &folder, write_a_file(&folder));

@@ -62,7 +62,7 @@ impl fmt::Display for Unfit {
     }
 }
 
-/// Makes all checks, and measures for two seconds how long a synced write takes in `data_dir`. It blocks the
+/// Makes all checks, and measures for two seconds how long an fsync takes in `data_dir`. It blocks the
 /// calling thread, which must not be a core's, and leaves no files.
 pub fn run(data_dir: &Path, io: Backend) -> Report {
     of_machine(&BrokerConfig { data_dir: data_dir.into(), io, ..BrokerConfig::default() }.into())

@@ -1,4 +1,4 @@
-//! Who can reach a broker with these settings, and who can read its folder.
+//! Who can reach a broker with these settings, and who can read its data directory.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

@@ -55,8 +55,8 @@ async fn load_metadata(
         metadata.cluster.store(data_dir).await?;
     }
     if metadata.node.generation == 0 {
-        // From now on the folder belongs to Ringlog. If this first start is interrupted, the next one accepts
-        // the files that it left.
+        // From now on the data directory belongs to Ringlog. If this first start is interrupted, the next one
+        // accepts the files that it left.
         metadata.node.store(data_dir).await?;
     }
     Ok((metadata, damaged_copies))

@@ -21,7 +21,7 @@ const HEARTBEAT: u64 = DIRECT_ALIGN as u64;
 /// A number that was never written, and the heartbeat after a stop.
 const NONE: u64 = 0;
 
-/// Whether other machines may have mounted this folder. It need not exist yet.
+/// Whether other machines may have mounted this data directory. It need not exist yet.
 pub(super) fn is_shared(data_dir: &Path) -> bool {
     let found = Path::new(".").join(data_dir).ancestors().find_map(|path| probe::file_system(path).ok());
     matches!(found.as_deref(), Some("nfs" | "fuse"))
@@ -36,7 +36,7 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    /// Claims the folder, unless another broker runs in it.
+    /// Claims the data directory, unless another broker runs in it.
     pub(super) async fn take(data_dir: &Path) -> Result<Claim, StartError> {
         let unusable = |source| StartError::DataDir { path: data_dir.to_path_buf(), source };
         let in_use = || StartError::InUse { path: data_dir.to_path_buf() };
@@ -57,7 +57,7 @@ impl Claim {
         if claim.renew().await.unwrap_or(true) { Ok(claim) } else { Err(in_use()) }
     }
 
-    /// Writes heartbeats. Returns when another broker has claimed the folder.
+    /// Writes heartbeats. Returns when another broker has claimed the data directory.
     pub(super) async fn keep(&self) {
         let mut is_logged = false;
         loop {
@@ -81,7 +81,7 @@ impl Claim {
         }
     }
 
-    /// Writes a heartbeat. Returns false instead if another broker has claimed the folder.
+    /// Writes a heartbeat. Returns false instead if another broker has claimed the data directory.
     async fn renew(&self) -> io::Result<bool> {
         let found = read(&self.path, START_ID).await?;
         if ![self.id, self.earlier_id, NONE].contains(&found) {

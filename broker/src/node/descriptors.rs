@@ -1,7 +1,7 @@
 //! How the process shares its limit of open files.
 //!
 //! Invariants:
-//! - The descriptors for cores, storage and clients together are within the limit. So many clients cannot
+//! - The descriptors for cores, storage and clients together are within the limit. So clients cannot
 //!   take the descriptors of the storage, and the storage cannot take those of the clients.
 //! - Every limit that leaves each of them its minimum works, with lower speed. A lower limit is refused at
 //!   the start.

@@ -1,8 +1,8 @@
 //! Notices that the disk of a new data directory is not mounted.
 //!
-//! After a reboot without that disk, the folder looks new. A broker that began there would have no records,
-//! and its new ones would be hidden when the disk is back. `/etc/fstab` names the disks that belong to the
-//! machine.
+//! After a reboot without that disk, the data directory looks new. A broker that began there would have no
+//! records, and its new ones would be hidden when the disk is back. `/etc/fstab` names the disks that belong
+//! to the machine.
 
 use std::fs;
 use std::path::{Path, PathBuf};

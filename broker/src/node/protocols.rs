@@ -24,7 +24,7 @@ pub(super) struct Row {
         for<'a> fn(&'a Stream, &'a Security, &'a Cores, Caller) -> LocalBoxFuture<'a, Option<Accepted>>,
     /// Adds the protocol's state to the services of one core. Handlers look it up by its type.
     add_state: fn(&mut Services, &NodeConfig),
-    /// Which of so many cores serves all its clients. `None`: the cores take turns.
+    /// Given the number of cores, returns the one that serves all clients. `None`: the cores take turns.
     pub core: Option<fn(u32) -> u32>,
     /// The protocol's clients are served through further connections.
     pub has_inner_client: bool,

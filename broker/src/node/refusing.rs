@@ -70,7 +70,7 @@ impl Ports<'_> {
                 return Poll::Ready(done);
             }
             for port in &mut refusing {
-                // Accepting never ends.
+                // Ignores the result, because the accept loop never ends.
                 let _ = port.as_mut().poll(cx);
             }
             Poll::Pending

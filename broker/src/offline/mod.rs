@@ -17,13 +17,13 @@ use crate::node::LOCK_NAME;
 /// Why a topic was not deleted.
 #[derive(Debug, thiserror::Error)]
 pub enum OfflineError {
-    /// A broker uses the folder.
+    /// A broker uses the data directory.
     #[error("the data folder {} is in use by a broker: delete the topic through it, without --data", .0.display())]
     InUse(PathBuf),
     /// The directory is not a data directory.
     #[error("{} is not a data folder: it has no file `metadata`", .0.display())]
     NoFolder(PathBuf),
-    /// The folder belongs to a node of a cluster, which decides about its topics.
+    /// The data directory belongs to a node of a cluster, which decides about its topics.
     #[error("{} belongs to a cluster: delete the topic through a running broker, without --data", .0.display())]
     InCluster(PathBuf),
     /// There is no such topic.

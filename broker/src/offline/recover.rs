@@ -39,16 +39,16 @@ use ringlog_storage::{OfflineLog, OfflineStore, PartitionId, RecoveryError};
 
 use crate::node::LOCK_NAME;
 
-/// Why a folder cannot become a cluster.
+/// Why a data directory cannot become a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
-    /// A broker uses the folder.
+    /// A broker uses the data directory.
     #[error("the data folder {} is in use by a broker; stop it first", .0.display())]
     InUse(PathBuf),
     /// The directory is not a data directory.
     #[error("{} is not a data folder: it has no file `metadata`", .0.display())]
     NoFolder(PathBuf),
-    /// The folder belongs to no cluster.
+    /// The data directory belongs to no cluster.
     #[error("{} does not belong to a cluster; start it with `ringlog serve`", .0.display())]
     Alone(PathBuf),
     /// The metadata cannot be used.
@@ -65,7 +65,7 @@ pub enum RecoverError {
     Io(#[from] std::io::Error),
 }
 
-/// What a folder has of its cluster.
+/// What a data directory has stored about its cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Remains {
     /// The number of the directory's node.
@@ -84,24 +84,24 @@ pub struct Remains {
     pub partitions: Vec<RemainingPartition>,
     /// The topics for which one replica was not enough.
     pub safer_topics: Vec<String>,
-    /// The folder is a cluster of its own since an earlier call, and was not started yet.
+    /// An earlier call has made the data directory a cluster of its own, and no broker has started in it yet.
     pub is_done: bool,
 }
 
-/// What the folder has of a partition.
+/// What the data directory has stored of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemainingPartition {
     /// The partition's topic.
     pub topic: String,
     /// The partition's number.
     pub partition: u32,
-    /// What the folder has.
+    /// What the data directory has stored.
     pub copy: RemainingCopy,
     /// The offset after the last record here.
     pub end_offset: i64,
 }
 
-/// What a folder has of a partition.
+/// What a data directory has stored of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RemainingCopy {
     /// All acknowledged records, as far as this node knows.
@@ -114,7 +114,7 @@ pub enum RemainingCopy {
     Missing,
 }
 
-/// Looks at a folder that no broker uses. With `accepts_loss`, it becomes a cluster of its own.
+/// Examines a data directory that no broker uses. With `accepts_loss`, it becomes a cluster of its own.
 ///
 /// # Errors If a broker uses the folder, it belongs to no cluster, or it cannot be read.
 pub fn recover(data_dir: &Path, accepts_loss: bool) -> Result<Remains, RecoverError> {

@@ -117,7 +117,7 @@ pub fn acks(all: &Snapshot, to: &mut Series<'_>) {
     }
 }
 
-/// `outcome` is 0 for the logins that have succeeded, and 1 for the others.
+/// `outcome` is 0 for successful authentications, and 1 for failed ones.
 pub fn each_login(all: &Snapshot, to: &mut Series<'_>, outcome: usize) {
     let logins = whole(all).flat_map(|core| &core.security.logins);
     let sums = sum_by(logins.map(|(key, counts)| (key, counts[outcome])));

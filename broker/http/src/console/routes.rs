@@ -111,7 +111,7 @@ async fn handle(handler: Handler, request: Request, users: Arc<Users>) -> Respon
     answer.unwrap_or_else(|problem| refusal_page(&problem))
 }
 
-/// Also returns the body, and whether the user has a session.
+/// Begins the visit for a request. Also returns the body, and whether the user has a session.
 async fn begin(request: Request, users: Arc<Users>) -> Result<(Visit, Body, bool), Problem> {
     let console = Arc::<Console>::clone(request.extensions().get().expect("the admin port adds it"));
     let (has_session, path) =

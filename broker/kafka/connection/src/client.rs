@@ -116,7 +116,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// The client's quotas. They depend on its name and its login.
+    /// The client's quotas. They depend on its name and its principal.
     pub fn throttle(&self) -> Rc<Throttle> {
         let (caller, mut throttle) = (self.caller.borrow(), self.throttle.borrow_mut());
         if !Arc::ptr_eq(&caller, &throttle.caller) {

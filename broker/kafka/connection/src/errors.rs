@@ -137,7 +137,7 @@ pub fn for_missing_topic(name: &str) -> Code {
     if TopicName::check(name).is_ok() { Code::UnknownTopicOrPartition } else { Code::InvalidTopicException }
 }
 
-/// The error for a reader. After a storage error it would ask for the same damaged batch forever, and the
+/// The error for a reader. After a storage error it would ask for the same corrupt batch forever, and the
 /// application would not learn that.
 pub fn for_readers(error: &impl HasKind) -> Code {
     match error.kind() {

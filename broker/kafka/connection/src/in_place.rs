@@ -46,7 +46,7 @@ pub enum Taken {
     First(usize),
 }
 
-/// Takes a request without its length, from a client that is logged in if it must be.
+/// Takes a request without its length, from a client that is authenticated, if that is required.
 pub fn take(client: &Rc<Client>, request: &[u8]) -> Taken {
     if let Some(asked) = Produce::read(request) {
         return take_produce(client, &asked);

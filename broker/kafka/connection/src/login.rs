@@ -1,8 +1,8 @@
-//! ApiVersions, SaslHandshake and SaslAuthenticate: the requests before a login, and those that renew it
+//! ApiVersions, SaslHandshake and SaslAuthenticate: the requests for authentication and re-authentication
 //! (KIP-368).
 //!
-//! Every request of a connection passes [`Dialogue`] before it gets to the table. A client that must log in
-//! does that in its handshake, before any core serves it.
+//! Every request of a connection passes [`Dialogue`] before it gets to the table. A client that must
+//! authenticate does that in its handshake, before any core serves it.
 
 use bytes::{Buf, Bytes};
 use ringlog_broker_base::config::Mode;
@@ -28,20 +28,20 @@ use super::unserved::{Served, note};
 
 /// What a connection does with the bytes of a request.
 pub enum Step {
-    /// The request is not about the login, and may be served.
+    /// The request is not part of an authentication, and may be served.
     Serve(Request),
-    /// Sends this reply. With it, a login may be complete.
+    /// Sends this reply. With it, the authentication may be complete.
     Reply(Bytes, Option<Caller>),
     /// Sends this reply, and ends.
     Last(Bytes),
 }
 
-/// The state of the login of one connection.
+/// The authentication state of one connection.
 pub struct Dialogue<'a> {
     security: &'a Security,
     served: &'a [Served],
     state: State,
-    /// After SaslHandshake 0, the messages of a login have no header.
+    /// After SaslHandshake 0, SASL messages have no header.
     is_raw: bool,
     /// A request was served, so the client cannot become another user.
     has_served: bool,
@@ -54,7 +54,7 @@ enum State {
     Refused,
 }
 
-/// Lets a client log in, without reading a byte of its next request. `None`: it was refused.
+/// Authenticates a client, without reading a byte of its next request. `None`: it was refused.
 pub async fn log_in(
     stream: &Stream,
     security: &Security,
@@ -135,7 +135,7 @@ impl<'a> Dialogue<'a> {
         })
     }
 
-    /// Whether [`take`](Dialogue::take) would pass a request on that is no part of a login.
+    /// Whether [`take`](Dialogue::take) would pass a request on that is not part of an authentication.
     pub fn passes(&mut self, caller: &Caller) -> bool {
         !self.is_raw && self.has_served && self.admit(caller).is_ok()
     }

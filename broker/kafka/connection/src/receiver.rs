@@ -26,7 +26,7 @@ pub enum Ending {
     /// A request is invalid.
     #[error("{0}")]
     Request(#[from] RequestError),
-    /// The client has no valid login.
+    /// The client is not authenticated, or its authentication has expired.
     #[error("{0}")]
     Login(&'static str),
     /// The log has the reason.

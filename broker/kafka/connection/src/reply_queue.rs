@@ -37,7 +37,7 @@ const KEPT: usize = 64;
 
 /// A request that waits for its reply.
 pub enum Waiting {
-    /// With the kind of the request, for metrics. The steps of a login have none.
+    /// With the kind of the request, for metrics. SASL messages have none.
     Later(Answer, Option<ApiKey>),
     InPlace(InPlace),
     /// A commit of offsets that was taken in place.

@@ -1,4 +1,4 @@
-//! Upgrade: the releases of the nodes, and the level of the cluster. This handler runs on the controller's
+//! Upgrade: the releases of the nodes, and the feature level. This handler runs on the controller's
 //! shard.
 
 use ringlog_broker_engine::ops::cluster::{change_level, releases};

@@ -1,4 +1,4 @@
-//! Work, Want and Settle: a worker of a queue gets records, and says what became of them.
+//! Work, Want and Settle: a worker of a queue gets records, and reports their outcomes.
 
 use std::rc::Rc;
 

@@ -25,7 +25,7 @@ struct Sought {
     epoch: i32,
     /// The epoch of the leader that the client knows. Negative if it knows none.
     known_epoch: i32,
-    /// Also if another node may lead the partition now.
+    /// Whether to answer even if another node may be the leader by now.
     is_last_resort: bool,
 }
 

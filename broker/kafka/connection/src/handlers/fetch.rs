@@ -236,11 +236,12 @@ struct Read {
     has_rack: bool,
     /// The follower in the rack of the client.
     nearer: Option<u32>,
-    /// Also if another node may lead the partition now.
+    /// Whether to read even if another node may be the leader by now.
     is_last_resort: bool,
 }
 
-/// Also returns whether batches are on their way from the object store.
+/// Reads each partition on the core that owns it. Also returns whether batches are still being loaded from
+/// the object store.
 async fn read_on_owners(client: &Client, fetching: Fetching) -> (Outcome, bool) {
     reached("fetch not answered in place");
     let (shard, Fetching { most, is_committed, has_rack, .. }) = (&client.core.shard, fetching);

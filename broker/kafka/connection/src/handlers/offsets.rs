@@ -30,7 +30,7 @@ struct Sought {
     is_committed: bool,
     /// The epoch of the leader that the client knows. Negative if it knows none.
     leader_epoch: i32,
-    /// Also if another node may lead the partition now.
+    /// Whether to answer even if another node may be the leader by now.
     is_last_resort: bool,
 }
 

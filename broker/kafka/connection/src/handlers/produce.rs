@@ -159,7 +159,7 @@ async fn append_here(shard: Rc<Shard>, batches: Vec<NewBatch>) -> Vec<Appended> 
         }
         return all;
     }
-    // Their partitions may have to join the transaction. All of them do that at the same time.
+    // Each partition may have to join the transaction first, so the appends run concurrently.
     let joining = batches.into_iter().map(|batch| spawn(append_one(Rc::clone(&shard), batch)));
     for appending in joining.collect::<Vec<_>>() {
         all.push(appending.await);

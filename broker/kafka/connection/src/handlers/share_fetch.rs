@@ -1,4 +1,5 @@
-//! ShareFetch and ShareAcknowledge: a member of a share group says what became of its records, and gets more.
+//! ShareFetch and ShareAcknowledge: a member of a share group reports the outcomes of its records, and gets
+//! more.
 //!
 //! The reply waits until the outcomes are on stable storage. The next records are locked meanwhile.
 
