@@ -1,4 +1,4 @@
-//! Users, access rules and quotas: the types for these methods of [`Admin`].
+//! Users, ACLs and quotas: the types for these methods of [`Admin`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::error::AdminError;
 use crate::platform::boxed_lazily;
 use crate::session::Reply;
 
-/// So many of the longest changes fit into one request.
+/// This many of the longest changes fit into one request.
 const CHANGES_TOGETHER: usize = 200;
 
 impl Admin {
@@ -100,7 +100,8 @@ impl Admin {
         self.change_access(changes.into(), old_valid).await
     }
 
-    /// Removes the password of a user. Its rules stay, and so do its connections until their logins end.
+    /// Removes the password of a user. The user's ACLs stay. Open connections stay until their authentication
+    /// expires.
     ///
     /// # Cancel safety
     /// If it is dropped, the change may be made or not.
@@ -112,7 +113,7 @@ impl Admin {
         .await
     }
 
-    /// All access rules.
+    /// All ACLs.
     ///
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
@@ -120,7 +121,7 @@ impl Admin {
         Ok(self.list_access(AccessRequest::Rules).await?.rules.iter().cloned().collect())
     }
 
-    /// Adds rules. One that exists stays.
+    /// Adds ACLs. An ACL that exists already is unchanged.
     ///
     /// # Cancel safety
     /// If it is dropped, all, some or none of the changes may be made. It can be repeated.
@@ -132,7 +133,7 @@ impl Admin {
         .await
     }
 
-    /// Removes rules, also for clients that are connected.
+    /// Removes ACLs. The change also applies to clients that are connected.
     ///
     /// # Cancel safety
     /// If it is dropped, all, some or none of the changes may be made. It can be repeated.
@@ -144,7 +145,7 @@ impl Admin {
         .await
     }
 
-    /// Whether a client may do what `wish` would allow, and the rule or the other reason that decides.
+    /// Whether a client may do what `wish` would allow, and the ACL or the other reason that decides.
     ///
     /// # Cancel safety
     /// Cancel safe: it changes nothing.

@@ -253,7 +253,8 @@ impl ClientBuilder {
     }
 
     /// How long [`connect`](ClientBuilder::connect) tries again while no broker answers, for a service that
-    /// starts together with its broker. Default zero: one attempt. A refused login is returned at once.
+    /// starts together with its broker. Default zero: one attempt. An authentication failure is returned at
+    /// once.
     pub fn wait_for_broker(mut self, patience: Duration) -> Self {
         self.wait_for_broker = patience;
         self
@@ -273,7 +274,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Logs in on each connection, and again whenever the broker wants that.
+    /// Authenticates on each connection, and again whenever the broker requires it.
     #[cfg(feature = "tls")]
     pub fn login(mut self, login: crate::security::Login) -> Self {
         self.login = Some(login);

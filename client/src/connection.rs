@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConnectionEvent {
     /// A connection that the client needs has ended. The client tries to connect until it is restored.
-    /// If a login or a certificate is refused then, this comes once more, with that reason.
+    /// If credentials or a certificate are refused meanwhile, this event comes once more, with that reason.
     Lost {
         /// The broker's address, as it was given.
         address: Arc<str>,

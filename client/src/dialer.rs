@@ -1,5 +1,5 @@
-//! Connections that the owner of a client makes for it. A broker reaches its own cluster so, without a port
-//! for clients and without a login. This is not a stable API.
+//! Connections that the owner of a client makes for it. A broker uses them to reach its own cluster, without
+//! a port for clients and without authentication. This is not a stable API.
 
 use std::fmt;
 #[cfg(any(feature = "tokio", all(target_os = "linux", not(ringlog_portable))))]

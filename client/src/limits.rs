@@ -15,8 +15,8 @@ pub(crate) const MAX_ENDPOINTS: usize = 1024;
 pub(crate) const MAX_CLIENT_ID_BYTES: usize = 256;
 /// The longest name of a rack, in bytes.
 pub(crate) const MAX_RACK_BYTES: usize = 256;
-/// How often a consumer with a rack asks the leader where to read. After a failure it avoids followers so
-/// long.
+/// How often a consumer with a rack asks the leader where to read. After a failed read from a follower, the
+/// consumer avoids followers for the same time.
 pub(crate) const NEAREST_ASKED_EVERY: Duration = Duration::from_secs(30);
 /// How long a follower has to accept a consumer, and to reach the end that its leader has named.
 pub(crate) const FOLLOWER_READY_WITHIN: Duration = Duration::from_secs(1);
@@ -155,7 +155,7 @@ const _: () = assert!(BACKOFF_MIN.as_millis() < BACKOFF_MAX.as_millis());
 /// The default for a batch of scheduled records. The broker reads a batch again for each due time in it.
 pub(crate) const SCHEDULED_BATCH_BYTES: usize = 16 << 10;
 
-/// A worker asks for no more jobs while those that wait for the application have so many bytes.
+/// A worker asks for no more jobs while the jobs that wait for the application have this many bytes.
 pub(crate) const PREFETCHED_JOB_BYTES: usize = 32 << 20;
 
 /// As [`PREFETCHED_JOB_BYTES`], for a worker inside a broker. One client of that broker can have many.

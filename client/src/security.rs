@@ -21,7 +21,7 @@ impl std::panic::UnwindSafe for Tls {}
 impl std::panic::RefUnwindSafe for Tls {}
 
 impl Tls {
-    /// Trusts the authorities in the contents of a PEM file. The certificate of each broker must have the
+    /// Trusts the CAs in the contents of a PEM file. The certificate of each broker must have the
     /// host name or the IP address by which the client reaches it.
     ///
     /// # Errors
@@ -31,7 +31,7 @@ impl Tls {
         Ok(Tls { connector: Connector::new(&trusted, None), trusted })
     }
 
-    /// Trusts the authorities of the operating system, or those that `SSL_CERT_FILE` or `SSL_CERT_DIR` names.
+    /// Trusts the CAs of the operating system, or those that `SSL_CERT_FILE` or `SSL_CERT_DIR` names.
     /// It reads files, so call it once.
     ///
     /// # Errors
@@ -53,7 +53,7 @@ impl Tls {
 
 type TokenSource = AssertUnwindSafe<Box<dyn Fn() -> io::Result<String> + Send + Sync>>;
 
-/// How a client logs in; for [`ClientBuilder::login`](crate::ClientBuilder::login).
+/// How a client authenticates; for [`ClientBuilder::login`](crate::ClientBuilder::login).
 #[derive(Clone)]
 pub struct Login(pub(crate) Arc<Methods>);
 

@@ -52,7 +52,7 @@ impl Histogram {
         self.0.sum()
     }
 
-    /// Each bound, and how many latencies were at most so long, as in Prometheus.
+    /// The upper bound of each bucket, and the number of latencies up to that bound, as in Prometheus.
     pub fn buckets(&self) -> impl Iterator<Item = (Duration, u64)> {
         self.0.buckets()
     }

@@ -42,7 +42,7 @@ struct Batching {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {
     Commit,
-    /// By a commit that has found so many failed records.
+    /// An abort, because a commit has found this many failed records.
     Failed(u64),
     /// Other members read the records of this transaction again, so its results must not become visible.
     Void,

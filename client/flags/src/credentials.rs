@@ -1,4 +1,4 @@
-//! The certificates and the login with which a command connects.
+//! The certificates and the credentials with which a command connects.
 
 use std::fmt::Display;
 use std::io;

@@ -130,7 +130,7 @@ pub struct ReplicaState {
     pub end_offset: i64,
     /// The bytes of its records.
     pub bytes: u64,
-    /// Whether the log is damaged.
+    /// Whether the log is corrupt.
     pub is_quarantined: bool,
 }
 

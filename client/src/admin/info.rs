@@ -50,7 +50,7 @@ pub struct GroupInfo {
 pub struct OffsetInfo {
     /// The topic's id. Offsets are not valid in another topic with the same name.
     pub topic_id: u64,
-    /// Whether the partition is damaged and refuses records. Its undamaged records can still be read.
+    /// Whether the partition is corrupt and refuses records. Its intact records can still be read.
     pub quarantined: bool,
     /// The offset.
     pub offset: i64,

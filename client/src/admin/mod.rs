@@ -113,7 +113,7 @@ impl Admin {
         requests::change_cluster(&self.commands, change.into()).await
     }
 
-    /// Describes the releases of the cluster's nodes, and decides when the level of the cluster rises.
+    /// Describes the releases of the cluster's nodes, and decides when the feature level rises.
     /// This is refused while a broker before version 0.2 leads the metadata quorum.
     ///
     /// # Cancel safety

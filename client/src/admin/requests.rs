@@ -133,7 +133,7 @@ async fn upgrade_now(pool: &Arc<Pool>, action: UpgradeAction) -> Result<UpgradeI
     let leader = (leader > 0).then_some(NodeShard { node: leader, shard: 0 });
     let connection = pool.connection(leader).await?;
     if connection.is_before_levels() {
-        // That broker would close the connection.
+        // A broker without feature levels would close the connection on this request.
         let (node, code) = (connection.shard().node, ErrorCode::UnknownKind);
         let message = format!(
             "node {node} runs an earlier release, which knows only level 1, and only the leader of the metadata quorum can answer this; upgrade all nodes first: see `ringlog cluster restart-plan`"

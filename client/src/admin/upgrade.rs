@@ -1,11 +1,11 @@
-//! The releases of a cluster's nodes, and the level that they share.
+//! The releases of a cluster's nodes, and the feature level that they share.
 
 use std::time::Duration;
 
 use ringlog_protocol::messages::{self, UpgradeReply};
 
-/// What to do about the level of a cluster. It says what its nodes may write, so it rises only after all of
-/// them were upgraded.
+/// What to do about the feature level of a cluster. The level says what the nodes may write, so it rises only
+/// after all of them were upgraded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum UpgradeAction {
@@ -23,7 +23,7 @@ pub enum UpgradeAction {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UpgradeInfo {
-    /// The level of the cluster.
+    /// The feature level of the cluster.
     pub level: u8,
     /// Whether the level is held.
     pub is_held: bool,
@@ -43,9 +43,9 @@ pub struct NodeRelease {
     pub node: u32,
     /// The version of its software, if it is known.
     pub software: Option<String>,
-    /// The newest level that it knows, if that is known.
+    /// The newest feature level that the node knows, if that is known.
     pub newest_level: Option<u8>,
-    /// The level that its data folder names, if that is known. Earlier versions refuse the folder.
+    /// The feature level in the node's data directory, if it is known. Earlier versions refuse the directory.
     pub folder_level: Option<u8>,
 }
 

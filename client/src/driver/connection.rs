@@ -225,7 +225,7 @@ impl Connection {
         (self.welcome().max_batch_bytes as usize).min(ringlog_protocol::limits::MAX_BATCH_BYTES)
     }
 
-    /// Whether the broker knows logins, users, access rules and quotas.
+    /// Whether the broker supports authentication, users, ACLs and quotas.
     #[cfg(feature = "tls")]
     pub fn has_security(&self) -> bool {
         self.welcome().version >= ringlog_protocol::SECURITY_VERSION

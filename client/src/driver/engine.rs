@@ -173,7 +173,7 @@ impl Engine {
         Ok((id, shared))
     }
 
-    /// Also returns the id of the topic.
+    /// Opens a consumer. Also returns the id of the topic.
     pub async fn open_consumer(
         &self,
         topic: Arc<str>,

@@ -14,7 +14,8 @@ use super::engine::{EndpointEntry, Engine, ProducerEntry};
 use crate::limits::{TOPIC_KNOWN_WITHIN, TOPICS_CHECKED_EVERY};
 use crate::producer::topic_rules::BatchLimits;
 
-/// A topic with so many partitions is looked up half as often as a small one, because its metadata is larger.
+/// A topic with this many partitions is looked up half as often as a small one, because its metadata is
+/// larger.
 const LARGE_TOPIC: usize = 100;
 
 impl Engine {

@@ -1,4 +1,4 @@
-//! Logs in on a new connection, and again before the login ends.
+//! Authenticates on a new connection, and again before the authentication expires.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +14,7 @@ use crate::error::{ConnectError, ErrorCode, Refusal};
 use crate::security::{Login, Method};
 use crate::session::{Reply, SessionError};
 
-/// Ends a connection whose first login has failed, or is not awaited any more.
+/// Ends a connection whose first authentication has failed, or is not awaited any more.
 struct Unfinished<'a>(&'a Connection);
 
 impl Drop for Unfinished<'_> {
@@ -25,7 +25,7 @@ impl Drop for Unfinished<'_> {
     }
 }
 
-/// Makes a connection with `open`, and logs in if the client has a login.
+/// Makes a connection with `open`, and authenticates if the client has credentials.
 pub(crate) async fn after<F: Future<Output = Result<Arc<Connection>, ConnectError>>>(
     open: impl Fn() -> F,
     login: Option<&Login>,
@@ -84,7 +84,7 @@ fn failed(message: impl Into<Arc<str>>) -> RequestError {
     })
 }
 
-/// Returns for how long the login is valid.
+/// Returns for how long the authentication is valid.
 async fn exchange(connection: &Connection, method: &Method) -> Result<u64, RequestError> {
     if !connection.has_security() {
         return Err(failed("it is older than version 0.2, and has no logins"));

@@ -1,4 +1,4 @@
-//! Producers with a name: where they go on, and what came of their records.
+//! Producers with a name: where they resume, and the outcomes of their records.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

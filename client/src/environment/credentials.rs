@@ -1,4 +1,4 @@
-//! The variables for TLS and logins.
+//! The variables for TLS and authentication.
 
 #[cfg(feature = "tls")]
 use std::io::{self, Read};

@@ -24,10 +24,10 @@ impl ClientBuilder {
     /// | `RINGLOG_CONNECT_TIMEOUT` | [`wait_for_broker`](ClientBuilder::wait_for_broker), such as `10s` |
     /// | `RINGLOG_CLIENT_RACK` | [`rack`](ClientBuilder::rack) |
     /// | `RINGLOG_TLS_CA`, `RINGLOG_TLS_CERT`, `RINGLOG_TLS_KEY` | PEM files |
-    /// | `RINGLOG_USER`, `RINGLOG_PASSWORD_FILE`, `RINGLOG_MECHANISM` | a login with a password |
-    /// | `RINGLOG_TOKEN_FILE` | a login with a token; the file is read for each login |
+    /// | `RINGLOG_USER`, `RINGLOG_PASSWORD_FILE`, `RINGLOG_MECHANISM` | authentication with a password |
+    /// | `RINGLOG_TOKEN_FILE` | authentication with a token; the file is read each time |
     ///
-    /// Without the feature `tls`, the variables for TLS and logins are errors.
+    /// Without the feature `tls`, the variables for TLS and authentication are errors.
     ///
     /// # Cancel safety
     /// Cancel safe: the driver ends, and closes its connections.

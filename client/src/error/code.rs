@@ -95,7 +95,7 @@ codes! {
     DiskFull;
     /// The storage of the shard has failed. The shard acknowledges nothing until the broker restarts.
     StorageFailed;
-    /// The partition is damaged and refuses records.
+    /// The partition is corrupt and refuses records.
     Quarantined;
     /// The broker is shutting down; nothing was done.
     ShuttingDown;
@@ -130,11 +130,11 @@ codes! {
 }
 
 impl ErrorCode {
-    /// The client has not logged in, or its login has expired.
+    /// The client has not authenticated, or its authentication has expired.
     pub const AUTHENTICATION_REQUIRED: ErrorCode = ErrorCode::from_wire(WireCode::AuthenticationRequired);
-    /// The login has failed.
+    /// The authentication has failed.
     pub const AUTHENTICATION_FAILED: ErrorCode = ErrorCode::from_wire(WireCode::AuthenticationFailed);
-    /// The access rules do not allow the request; nothing was done.
+    /// The ACLs do not allow the request; nothing was done.
     pub const NOT_AUTHORIZED: ErrorCode = ErrorCode::from_wire(WireCode::NotAuthorized);
 
     /// The number on the wire.

@@ -170,7 +170,7 @@ impl Outcome {
         self.partition.load(Ordering::Relaxed)
     }
 
-    /// The batch is split into parts with so many records. Returns their outcomes.
+    /// Splits the outcome when its batch is split. `counts` has the number of records of each part.
     pub(crate) fn split(&self, counts: impl Iterator<Item = u32>) -> Vec<Arc<Outcome>> {
         let (mut state, mut first) = (self.lock(), 0);
         assert!(state.result.is_none() && state.parts.is_empty(), "an outcome is completed or split once");

@@ -1,11 +1,12 @@
-//! Tickets of records: with them, an application learns after a crash what came of a record.
+//! Tickets of records: with them, an application learns after a crash the outcome of a record.
 
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
 /// Names a record of a producer that has a [name](crate::ProducerBuilder::name). An application can store it
-/// as text, and ask after a crash what came of the record: see [`Client::resolve`](crate::Client::resolve).
+/// as text, and ask after a crash for the outcome of the record: see
+/// [`Client::resolve`](crate::Client::resolve).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Ticket {
     pub(crate) source: Source,
@@ -31,7 +32,7 @@ pub(crate) struct Source {
     pub producer: Arc<str>,
 }
 
-/// What came of a record.
+/// The outcome of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// The record was written to the log. The offset is `None` if the record was removed since.

@@ -305,7 +305,7 @@ impl Queues {
         }
     }
 
-    /// No push is taken when the queues have so many bytes.
+    /// No push is taken when the queues have this many bytes.
     fn most_bytes(&self) -> usize {
         self.reading.prefetch_bytes.saturating_add(limits::SPARE_PREFETCH_BYTES)
     }

@@ -17,7 +17,7 @@ pub(crate) enum Start {
     Never,
 }
 
-/// What came of a push.
+/// The result of a push.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Pushed {
     Taken,

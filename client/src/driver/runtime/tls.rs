@@ -10,7 +10,7 @@ use super::transport::{Ended, Transport, while_alive};
 use crate::driver::lock::Lock;
 use crate::driver::notify::Notify;
 
-/// So many bytes are encrypted at a time, so that they are still in the CPU's cache when they are sent.
+/// This many bytes are encrypted at a time, so that they are still in the CPU's cache when they are sent.
 const ENCRYPTED_BYTES: usize = 128 << 10;
 
 /// An encrypted connection.

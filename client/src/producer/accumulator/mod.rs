@@ -247,7 +247,7 @@ impl Accumulator {
         self.lock().batch_bytes = self.settings.batch_bytes.min(limits.before(self.settings.compression));
     }
 
-    /// The broker has refused a batch of so many bytes before compression. Returns the size of its parts.
+    /// The broker has refused a batch of `refused_bytes` before compression. Returns the size of its parts.
     /// Later batches are as small, until the topic's limit is looked up again.
     pub fn shrink_batches(&self, refused_bytes: usize) -> usize {
         let (mut state, half) = (self.lock(), refused_bytes / 2);
@@ -729,7 +729,7 @@ impl Batch {
         self.parts_left.is_some()
     }
 
-    /// Replaces it with parts that have so many records each.
+    /// Splits the batch. `counts` has the number of records of each part.
     pub fn split(mut self, counts: &[u32]) -> Vec<Batch> {
         assert!(self.may_be_split() && counts.iter().sum::<u32>() == self.records);
         self.completed = true;

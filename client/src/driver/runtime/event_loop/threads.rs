@@ -32,7 +32,7 @@ pub(super) trait Served: Send + Sync {
 #[derive(Clone, Copy)]
 pub(crate) enum Sharing {
     Shared,
-    /// The thread polls for so long before it sleeps.
+    /// The client has its own thread, which polls for `spin` before it sleeps.
     Alone {
         spin: Duration,
     },

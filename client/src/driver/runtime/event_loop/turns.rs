@@ -79,7 +79,7 @@ impl Turns {
         self.state.compare_exchange(IDLE, RUNNING, SeqCst, SeqCst).is_ok()
     }
 
-    /// Polls while there are wake-ups, at most so many times, and leaves the rest to the next turn.
+    /// Polls while there are wake-ups, at most `rounds` times, and leaves the rest to the next turn.
     pub fn run(&self, rounds: usize, poll: impl Fn()) {
         for _ in 0..rounds {
             if self.state.compare_exchange(RUNNING, IDLE, SeqCst, SeqCst).is_ok() {
