@@ -55,7 +55,7 @@ pub async fn check(
 }
 
 impl Check<'_> {
-    /// Notes what is missing or damaged, and passes other errors on.
+    /// Notes what is missing or corrupt, and passes other errors on.
     fn note(&self, log: Option<PartitionId>, error: Error) -> Result<(), Error> {
         if matches!(error, Error::Unavailable(_)) {
             return Err(error);

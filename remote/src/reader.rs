@@ -49,7 +49,7 @@ struct Cache {
     readers: RefCell<BTreeMap<PartitionId, Instant>>,
     listings: RefCell<BTreeMap<Folder, Rc<Vec<Listed<SegmentName>>>>>,
     footers: RefCell<BTreeMap<String, Rc<Footer>>>,
-    /// The last object that was missing or damaged, and when.
+    /// The last object that was missing or corrupt, and when.
     fault: RefCell<Option<(Error, Instant)>>,
 }
 
@@ -359,7 +359,7 @@ impl Reader {
         }))
     }
 
-    /// What a consumer has lately found missing or damaged.
+    /// What a consumer has lately found missing or corrupt.
     pub fn fault(&self) -> Option<Error> {
         self.0.fault.borrow().clone().filter(|(_, at)| at.elapsed() < FAULT_SHOWN).map(|(error, _)| error)
     }

@@ -9,7 +9,7 @@ const LOG: &str = ".log";
 const INDEX: &str = ".index";
 const UNSYNCED_DIR: &str = ".unsynced-";
 const DAMAGED_DIR: &str = ".damaged-";
-/// The end of a folder's name with damaged journals.
+/// The suffix of a directory with corrupt journals.
 pub(crate) const DAMAGED_JOURNALS: &str = ".damaged";
 const GENERATION_DIGITS: usize = 10;
 const OFFSET_DIGITS: usize = 20;
@@ -42,7 +42,7 @@ pub(crate) fn generation_number(name: &str) -> Option<u64> {
     }
 }
 
-/// The folder where damaged journals of a generation are kept.
+/// The directory where corrupt journals of a generation are kept.
 pub(crate) fn damaged_generation_dir(data_dir: &Path, generation: u64) -> PathBuf {
     journals_dir(data_dir).join(format!("{generation:0GENERATION_DIGITS$}{DAMAGED_JOURNALS}"))
 }
@@ -119,7 +119,8 @@ pub(crate) fn compacted_file(partition_dir: &Path, base_offset: i64) -> PathBuf 
     partition_dir.join(format!("{base_offset:0OFFSET_DIGITS$}{LOG}.unsynced-compacted"))
 }
 
-/// The folder where the files of a damaged replica are kept after a reset. `attempt` makes the name unique.
+/// The directory where the files of a corrupt replica are kept after a reset. `attempt` makes the name
+/// unique.
 pub(crate) fn damaged_dir(partition_dir: &Path, attempt: u32) -> PathBuf {
     let mut name = partition_dir.as_os_str().to_owned();
     name.push(format!("{DAMAGED_DIR}{attempt}"));

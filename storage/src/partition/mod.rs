@@ -461,8 +461,8 @@ impl Partition {
         self.readers.changed()
     }
 
-    /// As [`Partition::changed`], for a reader that wants `bytes` of batches from `offset` on. Until so many
-    /// are in the log, a higher high watermark usually does not wake it.
+    /// As [`Partition::changed`], for a reader that wants `bytes` of batches from `offset` on. Until that
+    /// many are in the log, a higher high watermark usually does not wake it.
     pub fn grown(&self, offset: i64, bytes: usize) -> Notified {
         let appended = self.bytes_in_memory(offset, self.log_end(), bytes);
         self.readers.grown(appended.map_or(0, |appended| bytes.saturating_sub(appended)))

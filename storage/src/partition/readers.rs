@@ -25,7 +25,7 @@ impl Readers {
         self.0.get_or_init(Box::default).for_change.notified()
     }
 
-    /// Resolves like [`Readers::changed`], but [`Readers::advanced`] counts only after so many more bytes
+    /// Resolves like [`Readers::changed`], but [`Readers::advanced`] counts only after `bytes` more bytes
     /// were appended. Tasks share one count, so it can resolve earlier.
     pub fn grown(&self, bytes: usize) -> Notified {
         let waiting = self.0.get_or_init(Box::default);

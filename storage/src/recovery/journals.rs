@@ -239,7 +239,7 @@ impl OldJournal {
     /// space. Both copies of the checkpoint must agree that the frames are not needed, because another try
     /// could use either copy. The newest frame stays: it proves that the end of the journal is there. The new
     /// length is written to the header first, because a file that is shorter than its header says counts as
-    /// damaged.
+    /// corrupt.
     async fn cut_free_files(&self) -> Result<(), StoreError> {
         let is_needed =
             |file: usize| self.newest.1 == file || self.frames.iter().any(|frame| frame.file == file);
