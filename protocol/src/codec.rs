@@ -152,7 +152,7 @@ pub fn check_quickly(
     checked.map_or((None, limit), |(walked, bytes)| (Some(walked), bytes))
 }
 
-/// Also returns the bytes of output.
+/// Checks compressed records within the limits. Also returns their decompressed size.
 fn check_within(
     header: &BatchHeader,
     codec: Compression,

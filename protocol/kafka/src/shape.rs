@@ -32,7 +32,7 @@ pub struct Shape {
     ///
     /// | character | field |
     /// |---|---|
-    /// | `1` `2` `4` `8` | a number of so many bytes |
+    /// | `1` `2` `4` `8` | a number of that many bytes |
     /// | `u` | a UUID |
     /// | `s` `S` | a string; capital letters have a compact length |
     /// | `b` `B` | bytes |
@@ -169,7 +169,8 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// A signed number of so many bytes, as a length. Negative numbers stand for null, which has no bytes.
+    /// Reads a signed number of `bytes` bytes, as a length. Negative numbers stand for null, which has no
+    /// bytes.
     fn number(&mut self, bytes: usize) -> Result<usize, ShapeError> {
         let (number, rest) = self.left.split_at_checked(bytes).ok_or(ShapeError::TooShort)?;
         self.left = rest;

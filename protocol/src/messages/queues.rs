@@ -65,7 +65,7 @@ pub struct Settle {
     pub ranges: Vec<(JobRange, JobOutcome)>,
 }
 
-/// What became of a record.
+/// The outcome of one delivery of a record.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum JobOutcome {

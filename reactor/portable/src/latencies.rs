@@ -29,13 +29,13 @@ impl Latencies {
         self.counts.iter().sum()
     }
 
-    /// Their sum.
+    /// The sum of all latencies.
     pub fn sum(&self) -> Duration {
         self.sum
     }
 
-    /// Each bound, and how many latencies were at most so long. [`count`](Latencies::count) also has those
-    /// above the last bound.
+    /// The upper bound of each bucket, and the number of latencies up to that bound.
+    /// [`count`](Latencies::count) also includes those above the last bound.
     pub fn buckets(&self) -> impl Iterator<Item = (Duration, u64)> {
         BOUNDS_US.iter().zip(self.counts).scan(0, |total, (bound, count)| {
             *total += count;

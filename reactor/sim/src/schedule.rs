@@ -24,7 +24,7 @@ pub(super) fn run<F: Future>(
     mut after_poll: impl FnMut(),
 ) -> Option<F::Output> {
     let process = host.boot(world, None::<std::future::Ready<()>>);
-    // They are dropped in reverse order: first the main future, then the core, then the process.
+    // These values are dropped in reverse order: first the main future, then the core, then the process.
     let _running = Running(host);
     let _entered = process.core().enter();
     let mut main = pin!(main);

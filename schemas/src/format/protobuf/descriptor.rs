@@ -11,7 +11,8 @@ use super::print::{Form, print};
 use crate::format::errors::{Invalid, shortened};
 use crate::limits::MAX_DESCRIPTOR_VALUES;
 
-/// No text is valid base64: each statement has a semicolon or a brace.
+/// Decodes a schema that is given as base64. Protobuf source text is never valid base64, because each
+/// statement has a semicolon or a brace.
 pub fn from_base64(text: &str) -> Option<Vec<u8>> {
     BASE64_STANDARD.decode(text.trim()).ok().filter(|bytes| !bytes.is_empty())
 }
