@@ -1,11 +1,11 @@
-//! Finds files that a start must not remove: damaged files, and those in the same folder.
+//! Finds files that a start must not remove: corrupt files, and those in the same directory.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use ringlog_broker::node::StartSummary;
 
-/// The folders in which a start has found damage.
+/// The directories in which a start has found corruption.
 #[derive(Debug, Default)]
 pub struct Evidence {
     /// The folders of quarantined partitions.
@@ -15,7 +15,7 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// The damage that a start has reported.
+    /// The corruption that a start has reported.
     pub fn of(summary: &StartSummary, data_dir: &Path) -> Evidence {
         let mut evidence = Evidence::default();
         let (topics, journals) = (data_dir.join("topics"), data_dir.join("journal"));

@@ -101,7 +101,7 @@ pub struct Census {
     pub segments: Vec<i64>,
     /// The records that were read, in this order, with their offsets.
     pub records: Vec<(i64, Stamp)>,
-    /// The broker has reported damage here. Records that it could not serve are missing.
+    /// The broker has reported corruption here. Records that it could not serve are missing.
     pub damaged: bool,
 }
 
@@ -326,11 +326,11 @@ pub enum Event {
     Up {
         /// The broker.
         node: Node,
-        /// The damage that it reported.
+        /// The corruption that the broker reported.
         damage: Vec<String>,
         /// Partitions that it quarantined.
         quarantined: Vec<Place>,
-        /// Files that the start has removed although they are evidence of damage.
+        /// Files that the start has removed although they are evidence of corruption.
         removed: Vec<String>,
     },
     /// A broker has ended. If it crashed, records that were only in memory are lost.
@@ -355,7 +355,7 @@ pub enum Event {
     Late(String),
     /// A broker failed although there were no faults.
     Refused(String),
-    /// A broker on a damaged disk reported the damage and did not continue, so the run ended.
+    /// A broker on an unreliable disk reported corruption and did not continue, so the run ended.
     Named(String),
 }
 
@@ -432,7 +432,7 @@ pub enum Job {
 pub enum Task {
     /// The task with this number was acknowledged to its producer.
     Acked(u32),
-    /// A worker has got a record, so long before its due time.
+    /// A worker has got a record, this long before its due time.
     Delivered { record: (u32, i64), early_ms: i64 },
     /// A worker sends an outcome.
     Settling { record: (u32, i64), fate: Fate },
@@ -480,7 +480,7 @@ pub struct Stored {
 /// How far the data on the disk can be trusted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Trust {
-    /// Synced data stays unchanged. The broker must not report damage.
+    /// Synced data stays unchanged. The broker must not report corruption.
     #[default]
     Sound,
     /// Bits flip in files that are read again. The broker must report the damage, and the other records must

@@ -15,7 +15,7 @@ pub enum Invariant {
     NoLoss,
     /// 5: the log has the records of a producer in order; a subscription has no gaps and no repeated records.
     Order,
-    /// 6: a second recovery gives the same result as the first; no damaged record is served.
+    /// 6: a second recovery gives the same result as the first; no corrupt record is served.
     Recovery,
     /// 7: without faults, every request gets a reply in limited time.
     Liveness,

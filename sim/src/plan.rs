@@ -61,7 +61,7 @@ pub struct Plan {
     pub disk: DiskPlan,
     /// The faults of brokers in a cluster that are still heard.
     pub sickness: SicknessPlan,
-    /// Damage that no log can prevent. Runs with damage have no other disk faults.
+    /// Corruption that no log can prevent. Runs with corruption have no other disk faults.
     pub damage: Option<Damage>,
     /// Whether the broker's process is paused sometimes (SIGSTOP).
     pub pauses: bool,
@@ -112,7 +112,7 @@ impl TopicPlan {
 /// One broker.
 #[derive(Clone, Debug)]
 pub struct NodePlan {
-    /// Its lives, one after another.
+    /// The lives of the broker, one after another.
     pub lives: Vec<LifePlan>,
     /// How much faster than real time its monotonic clock runs, in parts per million.
     pub clock_fast_ppm: i64,
@@ -304,7 +304,7 @@ pub struct SicknessPlan {
     pub starved: bool,
 }
 
-/// Damage that a broker cannot prevent, only detect.
+/// Corruption that a broker cannot prevent, only detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
     /// Between two lives, this many bits flip in segments, indexes, checkpoints or metadata.

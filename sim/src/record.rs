@@ -1,4 +1,4 @@
-//! The values that producers send. A value shows who sent it, and whether it was damaged.
+//! The values that producers send. A value shows who sent it, and whether it was corrupted.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

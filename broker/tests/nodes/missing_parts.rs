@@ -1,4 +1,4 @@
-//! A data folder from which a part is missing at a start.
+//! A data directory from which a part is missing at a start.
 
 use ringlog_reactor::fs;
 

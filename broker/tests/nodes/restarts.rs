@@ -1,4 +1,4 @@
-//! Crashes, failed writes and damaged files: what the next start finds.
+//! Crashes, failed writes and corrupt files: what the next start finds.
 
 use std::collections::BTreeSet;
 

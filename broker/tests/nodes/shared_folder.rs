@@ -1,4 +1,4 @@
-//! Two machines have mounted the same data folder, and the lock of one does not exclude the other.
+//! Two machines have mounted the same data directory, and the lock of one does not exclude the other.
 
 use std::cell::RefCell;
 

@@ -1,6 +1,5 @@
-//! Damages files of a stopped broker at random. The checker and the next start must find the same damage. All
-//! other records are served, no wrong record is served, and no damaged file is deleted.
-//! `scripts/faults/damage-loop` runs more cycles.
+//! Corrupts files of a stopped broker at random. The checker and the next start must find the same
+//! corruption. All other records are served, no wrong record is served, and no corrupt file is deleted.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;

@@ -53,7 +53,7 @@ impl Deref for Broker {
 }
 
 impl Broker {
-    /// Starts a broker on a free port, with this data folder.
+    /// Starts a broker on a free port, with this data directory.
     pub fn start(data: &Path) -> Broker {
         Broker::start_with(data, &["--cores", "2"])
     }

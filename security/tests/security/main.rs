@@ -1,4 +1,4 @@
-//! TLS, the mechanisms and the rules, without a broker.
+//! TLS, SASL mechanisms and ACLs, without a broker.
 
 mod certificates;
 mod chains;

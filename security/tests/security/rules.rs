@@ -1,4 +1,4 @@
-//! Access rules, quotas, and their entries.
+//! ACLs, quotas, and their entries.
 
 use ringlog_fuzz::{Random, Target};
 use ringlog_security::access::Operation::*;

@@ -1,4 +1,4 @@
-//! The mechanisms for logins.
+//! The SASL mechanisms.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! Invariant 6: a second recovery gives the same result as the first, no damaged record is served, and no
-//! file is deleted because of damage.
+//! Invariant 6: a second recovery gives the same result as the first, no corrupt record is served, and no
+//! file is deleted because of corruption.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +51,7 @@ fn same_batches(history: &History) -> Result<(), Violation> {
     Ok(())
 }
 
-/// On a reliable disk, a broker must not report damage.
+/// On a reliable disk, a broker must not report corruption.
 fn no_damage(history: &History) -> Result<(), Violation> {
     for (at, event) in history.events() {
         let seen = match event {

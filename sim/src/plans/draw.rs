@@ -51,13 +51,13 @@ pub fn draw(seed: u64) -> Plan {
         // Otherwise the cluster could begin with the newest level, and refuse the later lives.
         plan.nodes[0].lives[0].is_earlier = true;
     }
-    // They name topics without their ids, so another topic must not get the same name.
+    // Kafka clients name topics without their ids, so another topic must not get the same name.
     let mut rng = Rng::new(seed ^ 0x6_4AF6A);
     plan.kafka_clients = !plan.admin && plan.damage.is_none() && rng.once_in(2);
     plan.compaction = plan.damage.is_none() && rng.once_in(3);
-    // They never pause for long, and this incident takes up to ten minutes.
+    // Kafka clients never pause for long, and this incident takes up to ten minutes.
     plan.kafka_clients &= !plan.incidents.contains(&Incident::SlowDisk);
-    // A damaged disk may lose their records, or the offsets of their group.
+    // A disk with corruption may lose their records, or the offsets of their group.
     let may_have_services = plan.damage.is_none() && !plan.incidents.contains(&Incident::SlowDisk);
     plan.services = may_have_services && Rng::new(seed ^ 0x5E_271CE).once_in(4);
     // Earlier releases have no ACLs. And a start must be able to write and read the file with a password.

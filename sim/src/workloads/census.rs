@@ -94,7 +94,7 @@ struct Reading<'a> {
     copy: u32,
     /// The offsets of each partition before the reading.
     before: BTreeMap<u32, OffsetInfo>,
-    /// Partitions that the broker reports as damaged.
+    /// Partitions that the broker reports as corrupt.
     damaged: Vec<u32>,
     found: BTreeMap<u32, Vec<(i64, record::Stamp)>>,
 }
@@ -162,7 +162,7 @@ impl Reading<'_> {
     }
 
     /// Handles an error of a partition. If retention has removed the next record, the consumer begins again.
-    /// If the partition is damaged, the rest of it is not read.
+    /// If the partition is corrupt, the rest of it is not read.
     fn skip(&mut self, error: &ConsumeError, open: &mut BTreeMap<u32, i64>) {
         failed(self.context, self.context.place(self.topic.id, 0).topic, error);
         match error {

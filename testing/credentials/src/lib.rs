@@ -43,14 +43,14 @@ fn limit(certificate: &mut CertificateParams, years: Range<i32>) {
 }
 
 impl Authority {
-    /// An authority with a new key.
+    /// A CA with a new key.
     pub fn new(name: &str) -> Authority {
         let (mut certificate, key) = unsigned(name, &[]);
         certificate.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         Authority(CertifiedIssuer::self_signed(certificate, key).expect("a certificate"), name.to_owned())
     }
 
-    /// Another certificate for the name and the key of this authority, signed by `issuer`: an intermediate, a
+    /// Another certificate for the name and the key of this CA, signed by `issuer`: an intermediate, a
     /// cross-signed CA or a renewal. It is valid from the beginning of one year to that of another.
     pub fn signed_by(&self, issuer: &Authority, years: Range<i32>) -> String {
         let (mut certificate, _) = unsigned(&self.1, &[]);
@@ -59,7 +59,7 @@ impl Authority {
         certificate.signed_by(self.0.key(), &issuer.0).expect("a certificate").pem()
     }
 
-    /// An intermediate with the name and the key of this authority, and a flaw.
+    /// An intermediate with the name and the key of this CA, and a flaw.
     pub fn with_flaw(&self, issuer: &Authority, flaw: Flaw) -> String {
         let (mut certificate, _) = unsigned(&self.1, &[]);
         certificate.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -75,7 +75,7 @@ impl Authority {
         certificate.signed_by(self.0.key(), &issuer.0).expect("a certificate").pem()
     }
 
-    /// Its certificate in PEM.
+    /// The CA's certificate in PEM.
     pub fn pem(&self) -> String {
         self.0.pem()
     }

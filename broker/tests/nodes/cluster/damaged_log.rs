@@ -1,4 +1,4 @@
-//! The metadata log of one node is damaged. The other nodes have it too.
+//! The metadata log of one node is corrupt. The other nodes have it too.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The data folders of nodes of a cluster.
+//! The data directories of nodes of a cluster.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The data folders of earlier versions, on simulated disks.
+//! The data directories of earlier versions, on simulated disks.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Logins, ACLs and quotas for the clients of AMQP, MQTT and STOMP.
+//! Authentication, ACLs and quotas for the clients of AMQP, MQTT and STOMP.
 
 use ringlog_broker::config::NodeConfig;
 use ringlog_reactor::{now, sleep};

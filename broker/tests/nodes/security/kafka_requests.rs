@@ -1,4 +1,4 @@
-//! The rights that each request of Kafka's protocol needs, in all its versions.
+//! The permissions that each request of Kafka's protocol needs, in all its versions.
 
 use std::fmt::Debug;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! The ways to log in, and renewals.
+//! The methods of authentication, and re-authentication.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! TLS, logins, access rules, quotas and audit on one node. `cluster/security.rs` has several.
+//! TLS, authentication, ACLs, quotas and audit on one node. `cluster/security.rs` has several.
 
 mod certificates;
 mod connecting;
@@ -47,7 +47,7 @@ const GROUP: Resource<'_> = Resource(ResourceKind::Group, "billing");
 const TRANSACTION: Resource<'_> = Resource(ResourceKind::TransactionalId, "transfer");
 const CLUSTER: Resource<'_> = Resource::CLUSTER;
 const LIFETIME: Duration = Duration::from_secs(120);
-/// That of all users.
+/// The password of all users.
 pub(super) const PASSWORD: &str = "a long password for tests";
 
 static FOR_CLIENTS: LazyLock<Authority> = LazyLock::new(|| Authority::new("clients"));
@@ -82,7 +82,8 @@ pub(super) fn client_of(user: &str) -> ClientBuilder {
     Client::builder().tls(Tls::new(FOR_CLIENTS.pem()).unwrap()).login(Login::password(user, PASSWORD))
 }
 
-/// A node with two cores, the topic `orders` with a partition on each, and the user `alice` without rights.
+/// A node with two cores, the topic `orders` with a partition on each, and the user `alice` without
+/// permissions.
 struct Secured {
     node: SimNode,
     admin: Client,
@@ -116,7 +117,7 @@ impl Secured {
         secured
     }
 
-    /// Gives `alice` exactly these rights.
+    /// Gives `alice` exactly these permissions.
     async fn allow(&self, rights: &[Right]) {
         let admin = self.admin.admin();
         admin.remove_rules(&admin.rules().await.unwrap()).await.unwrap();

@@ -1,4 +1,4 @@
-//! The rights that each request of Ringlog's own protocol needs.
+//! The permissions that each request of Ringlog's own protocol needs.
 
 use std::rc::Rc;
 use std::time::Duration;

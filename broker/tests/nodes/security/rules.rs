@@ -1,4 +1,4 @@
-//! Rules for requests that run long, what a refusal shows, and the audit topic.
+//! ACLs for long-running requests, what a refusal shows, and the audit topic.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What clients without a login can do to others, and what is recorded of them.
+//! What unauthenticated clients can do to others, and what is recorded of them.
 
 use std::net::SocketAddr;
 use std::time::Duration;

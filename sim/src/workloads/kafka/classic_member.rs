@@ -22,7 +22,7 @@ pub const GROUP: &str = "classic readers";
 
 /// Takes part in the group in every life, until all workloads must end.
 pub async fn run(context: Rc<Context>, mut rng: Rng) {
-    // It goes on with its id after a failure, as clients do.
+    // The member keeps its id after a failure, as clients do.
     let (mut id, mut generation) = (StrBytes::new(), -1);
     let work = async |life| {
         while context.goes_on(life) {
@@ -60,7 +60,7 @@ async fn take_part(
         }
         match rng.within(0..60) {
             0 => return leave(context, &mut client, id).await,
-            // It ends, and the others notice that later.
+            // The member stops, and the other members notice that later.
             1 => return Ok(()),
             _ => {}
         }

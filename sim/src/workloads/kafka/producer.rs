@@ -92,7 +92,7 @@ impl Producer<'_> {
             }
             sleep(Duration::from_micros(rng.any_magnitude(1_000..200_000))).await;
         }
-        // They may be in the log, or arrive later.
+        // The waiting batches may be in the log, or arrive later.
         for batch in self.waiting {
             self.context.saw(Event::Resolved(batch.record, Outcome::Unknown(why.clone())));
         }
@@ -151,7 +151,7 @@ impl Producer<'_> {
         builder.set_producer(self.stamp.map(|stamp| ProducerStamp { sequence, ..stamp }));
         let bytes = builder.finish_plain();
         self.next += 1;
-        // `acks=all` means the level of the topic.
+        // `acks=all` means the ack level of the topic.
         let ack = if self.topic.made.volatile { Ack::Memory } else { Ack::Disk };
         self.context.saw(Event::Sent { stamp, ack, time_ms });
         self.waiting.push_back(Batch { record, bytes: bytes.clone(), until: now() + DELIVERY_TIMEOUT });

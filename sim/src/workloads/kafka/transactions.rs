@@ -285,7 +285,8 @@ impl<'a> Producer<'a> {
         self.ask_group((version, &commit), error_in).await.map(drop)
     }
 
-    /// Aborts the transaction while an offset is on its way. It must not count, whichever is first.
+    /// Aborts the transaction while an offset commit is in flight. The offset must not count, whichever
+    /// request arrives first.
     async fn abort_while_committing(
         &mut self,
         (partition, offset): (u32, i64),

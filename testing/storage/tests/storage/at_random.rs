@@ -1,5 +1,6 @@
-//! Damages files at random, and then runs the checker and a start. Both must find the same damage. Everything
-//! else must be served, no record may be served at a wrong offset, and no damaged file may be deleted.
+//! Corrupts files at random, and then runs the checker and a start. Both must find the same corruption.
+//! Everything else must be served, no record may be served at a wrong offset, and no corrupt file may be
+//! deleted.
 //!
 //! `scripts/faults/damage-loop` runs any number of cycles. Add a seed that failed to `PAST`.
 

@@ -1,4 +1,4 @@
-//! The checker finds the same damage as recovery and reads, reports its position, and changes nothing.
+//! The checker finds the same corruption as recovery and reads, reports its position, and changes nothing.
 
 use std::collections::BTreeMap;
 use std::fs;

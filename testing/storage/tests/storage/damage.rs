@@ -1,5 +1,5 @@
-//! Damage is found, reported and kept: data with a wrong checksum is never served, nothing is deleted, and
-//! partitions without damage work as before.
+//! Corruption is found, reported and kept: data with a wrong checksum is never served, nothing is deleted,
+//! and intact partitions work as before.
 
 use std::fs;
 use std::path::PathBuf;

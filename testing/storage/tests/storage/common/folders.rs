@@ -1,4 +1,4 @@
-//! Creates data folders in different states, and finds things in them.
+//! Creates data directories in different states, and finds things in them.
 #![allow(dead_code, reason = "each test file uses its part")]
 
 use std::fs;

@@ -1,5 +1,5 @@
-//! Damages bytes, or moves blocks to wrong positions, between two runs. The next starts must report the
-//! damage, serve no wrong records, serve everything else, and not change any damaged file.
+//! Corrupts bytes, or moves blocks to wrong positions, between two runs. The next starts must report the
+//! corruption, serve no wrong records, serve everything else, and not change any corrupt file.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ use ringlog_storage::{AppendError, Partition, PreviousGeneration, ReadError};
 use super::lives::{PARTITIONS, Run, World, compare, look_up, start};
 use super::{Broker, Started, batch};
 
-/// The kind of the damage.
+/// The kind of corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rot {
     /// A changed bit in a journal frame that had been durable.
@@ -28,12 +28,12 @@ pub enum Rot {
     Misdirected,
     /// A segment has the index of another partition. The index is valid, but wrong here.
     Index,
-    /// One copy of each checkpoint is damaged or old.
+    /// One copy of each checkpoint is corrupt or old.
     Checkpoint,
 }
 
 impl Run {
-    /// Damages the files, and then starts twice.
+    /// Corrupts the files, and then starts twice.
     pub fn rot(&mut self, rot: Rot, prepare: impl Fn(&ringlog_reactor_sim::Simulation)) {
         match rot {
             Rot::Frame => self.rot_frame(),
@@ -158,7 +158,7 @@ impl Run {
     }
 }
 
-/// Checks that there is no damage, and that all records are there.
+/// Checks that there is no corruption, and that all records are there.
 async fn check_whole(started: &Started, world: &RefCell<World>, number: u32) {
     let (_, partition) = started.partition(number);
     look_up(&partition, world, number).await;
