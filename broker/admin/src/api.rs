@@ -58,8 +58,15 @@ pub struct Gate {
 
 impl Gate {
     pub fn new(console: Console, stage: Stage) -> Gate {
-        let (logins, sessions, node, api, pages) = Default::default();
-        Gate { console, stage, logins, sessions, node, api, pages }
+        Gate {
+            console,
+            stage,
+            logins: Default::default(),
+            sessions: Default::default(),
+            node: Default::default(),
+            api: Default::default(),
+            pages: Default::default(),
+        }
     }
 
     /// Answers a request for a path of the API or of the console, or with `registry` for the schema registry.

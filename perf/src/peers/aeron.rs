@@ -101,8 +101,13 @@ mod tests {
 
     #[test]
     fn the_histograms_of_the_java_client_are_read() {
-        let (script, dir) = Default::default();
-        let aeron = Aeron { script, dir, class: Class::Flushed, transport: "udp", polls: false };
+        let aeron = Aeron {
+            script: Default::default(),
+            dir: Default::default(),
+            class: Class::Flushed,
+            transport: "udp",
+            polls: false,
+        };
         let measured = aeron.read(OUTPUT.as_bytes()).unwrap();
         assert_eq!(measured.latency.decode().unwrap().len(), 50);
         assert!(measured.lateness_p99_us.is_some());

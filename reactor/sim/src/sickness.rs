@@ -40,8 +40,12 @@ pub(super) struct Starving {
 
 impl<O> Sickness<O> {
     pub(super) fn none() -> Sickness<O> {
-        let (hang, hung, sync_nanos, starving) = Default::default();
-        Sickness { hang, hung, sync_nanos, starving }
+        Sickness {
+            hang: Default::default(),
+            hung: Default::default(),
+            sync_nanos: Default::default(),
+            starving: Default::default(),
+        }
     }
 
     /// Whether `op` must wait for the disk. If so, it is kept until the disk is released.

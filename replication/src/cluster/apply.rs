@@ -169,8 +169,14 @@ pub(super) mod tests {
     pub fn cluster_with(topics: u32) -> Cluster {
         let mut cluster = Cluster::default();
         for node in 1..=3 {
-            let (listeners, rack) = Default::default();
-            let info = NodeInfo { data: node.into(), generation: 1, start_id: 0, listeners, shards: 1, rack };
+            let info = NodeInfo {
+                data: node.into(),
+                generation: 1,
+                start_id: 0,
+                listeners: Default::default(),
+                shards: 1,
+                rack: Default::default(),
+            };
             cluster
                 .nodes
                 .insert(node, Node { info, is_fenced: false, is_draining: false, is_disk_full: false });

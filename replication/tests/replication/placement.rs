@@ -25,8 +25,14 @@ fn cluster_of(nodes: u32) -> Cluster {
 fn without_topics(nodes: u32, shards: u32) -> Cluster {
     let mut cluster = Cluster::default();
     for node in 1..=nodes {
-        let (listeners, rack) = Default::default();
-        let info = NodeInfo { data: node.into(), generation: 1, start_id: 0, listeners, shards, rack };
+        let info = NodeInfo {
+            data: node.into(),
+            generation: 1,
+            start_id: 0,
+            listeners: Default::default(),
+            shards,
+            rack: Default::default(),
+        };
         let known = Node { info, is_fenced: false, is_draining: false, is_disk_full: false };
         cluster.nodes.insert(node, known);
     }

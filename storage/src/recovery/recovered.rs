@@ -41,8 +41,14 @@ pub(crate) struct ResumedJournal {
 
 impl Default for ResumedJournal {
     fn default() -> ResumedJournal {
-        let (used, free, missing, departed) = Default::default();
-        ResumedJournal { used, position: 0, free, missing, journal_from: 1, departed }
+        ResumedJournal {
+            used: Default::default(),
+            position: 0,
+            free: Default::default(),
+            missing: Default::default(),
+            journal_from: 1,
+            departed: Default::default(),
+        }
     }
 }
 
@@ -69,8 +75,15 @@ impl Recovered {
         partitions: BTreeMap<PartitionId, Rc<Partition>>,
         shared: Shared,
     ) -> Recovered {
-        let (journal_damaged, unsynced, resumed) = Default::default();
-        Recovered { config, identity, partitions, shared, journal_damaged, unsynced, resumed }
+        Recovered {
+            config,
+            identity,
+            partitions,
+            shared,
+            journal_damaged: Default::default(),
+            unsynced: Default::default(),
+            resumed: Default::default(),
+        }
     }
 
     /// Leaves the old journals as they are, because they must be kept ([`RecoverySummary::journal_damaged`]).

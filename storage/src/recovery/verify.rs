@@ -75,8 +75,14 @@ pub(super) async fn verify(
     for state in states.values().filter(|state| state.spec.config.is_replicated) {
         tracked.entry(state.spec.id).and_modify(|tracked| tracked.may_be_cut = true);
     }
-    let (wrong, followed_cuts, foreign) = Default::default();
-    let mut verifier = Verifier { states, tracked, wrong, followed_cuts, foreign, summary };
+    let mut verifier = Verifier {
+        states,
+        tracked,
+        wrong: Default::default(),
+        followed_cuts: Default::default(),
+        foreign: Default::default(),
+        summary,
+    };
     let (mut frames, mut torn) = (Vec::new(), Vec::new());
     for (number, journal) in journals.journals.iter().enumerate() {
         frames.push(verifier.journal(number, journal, &mut torn).await?);

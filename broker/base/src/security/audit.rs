@@ -77,8 +77,14 @@ impl Event {
 impl Audit {
     /// Creates the queue. Unless `is_on`, it records nothing.
     pub fn new(is_on: bool) -> Audit {
-        let (queue, missing, of_users, of_strangers, added) = Default::default();
-        Audit { is_on, queue, missing, of_users, of_strangers, added }
+        Audit {
+            is_on,
+            queue: Default::default(),
+            missing: Default::default(),
+            of_users: Default::default(),
+            of_strangers: Default::default(),
+            added: Default::default(),
+        }
     }
 
     /// Records a change that is committed.

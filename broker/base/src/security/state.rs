@@ -49,18 +49,17 @@ impl Security {
     pub fn new(node: Arc<NodeSecurity>) -> Rc<Security> {
         let is_enforced = node.config.has_authentication();
         let audit = Audit::new(node.config.broker.security.audit.unwrap_or(is_enforced));
-        let (has_quotas, access, version, unserved, unserved_nodes, turns, counts) = Default::default();
         Rc::new(Security {
             node,
             is_enforced,
-            has_quotas,
-            access,
-            version,
+            has_quotas: Default::default(),
+            access: Default::default(),
+            version: Default::default(),
             audit,
-            unserved,
-            unserved_nodes,
-            turns,
-            counts,
+            unserved: Default::default(),
+            unserved_nodes: Default::default(),
+            turns: Default::default(),
+            counts: Default::default(),
         })
     }
 

@@ -31,8 +31,13 @@ pub struct Throttle {
 impl Throttle {
     /// For a client on this core.
     pub fn new(security: &Rc<Security>, caller: Arc<Caller>) -> Throttle {
-        let (buckets, version, turns) = Default::default();
-        Throttle { security: Rc::clone(security), caller, buckets, version, turns }
+        Throttle {
+            security: Rc::clone(security),
+            caller,
+            buckets: Default::default(),
+            version: Default::default(),
+            turns: Default::default(),
+        }
     }
 
     fn with<T>(&self, rate: Rate, work: impl FnOnce(&Bucket) -> T) -> Option<T> {

@@ -80,16 +80,15 @@ impl PartitionQueues {
         let (mut states, progress) =
             read_states(&state_log, &log).await?.map_err(|why| failed(why.to_string()))?;
         let agenda = Rc::new(Agenda { open_on_core, ..Agenda::default() });
-        let (queues, copied_starts, scheduler, schedule_added, has_ended) = Default::default();
         let all = PartitionQueues {
             log,
             state_log,
-            queues,
-            copied_starts,
+            queues: Default::default(),
+            copied_starts: Default::default(),
             agenda,
-            scheduler,
-            schedule_added,
-            has_ended,
+            scheduler: Default::default(),
+            schedule_added: Default::default(),
+            has_ended: Default::default(),
         };
         if let Some((progress, epoch)) = progress {
             let of_schedule = led(ByBroker, shard, id.schedule_log())?;

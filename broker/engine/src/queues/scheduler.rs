@@ -64,8 +64,15 @@ impl Scheduler {
         machine: Schedule,
     ) -> Scheduler {
         let (shard, records) = (Rc::clone(shard), Rc::clone(records));
-        let (counted, copied_start, copies) = Default::default();
-        Scheduler { shard, log, records, machine: RefCell::new(machine), counted, copied_start, copies }
+        Scheduler {
+            shard,
+            log,
+            records,
+            machine: RefCell::new(machine),
+            counted: Default::default(),
+            copied_start: Default::default(),
+            copies: Default::default(),
+        }
     }
 
     pub fn waiting(&self) -> usize {

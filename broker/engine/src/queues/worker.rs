@@ -102,7 +102,6 @@ impl Worker {
         }
         queue.workers.set(queue.workers.get() + 1);
         let lock_ms = lock_ms.unwrap_or(queue.config().lock_ms);
-        let (checked, is_leaving, is_retired, loading) = Default::default();
         let epoch = reader.log().leader_epoch();
         Ok(Worker {
             shard,
@@ -110,13 +109,13 @@ impl Worker {
             queue,
             number,
             role,
-            is_retired,
+            is_retired: Default::default(),
             lock_ms,
             epoch,
             turn: Notify::new(),
-            checked,
-            is_leaving,
-            loading,
+            checked: Default::default(),
+            is_leaving: Default::default(),
+            loading: Default::default(),
         })
     }
 

@@ -170,8 +170,17 @@ impl<'a> DeadLetters<'a> {
                 };
             left.extend((first < ends.high_watermark).then_some((partition, (first, ends.high_watermark))));
         }
-        let (read, decided, topic_ids) = Default::default();
-        Ok(DeadLetters { client, group, timer, topic, left, reading: None, read, decided, topic_ids })
+        Ok(DeadLetters {
+            client,
+            group,
+            timer,
+            topic,
+            left,
+            reading: None,
+            read: Default::default(),
+            decided: Default::default(),
+            topic_ids: Default::default(),
+        })
     }
 
     /// The next dead letter. Its copy keeps a whole batch in memory.

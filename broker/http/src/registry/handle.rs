@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use axum::response::Response;
 use ringlog_broker_base::config::RegistryMode;
-use ringlog_broker_base::security::registry_link::{Question, RegistryLink};
+use ringlog_broker_base::security::registry_link::{IdsRequest, RegistryLink};
 use ringlog_protocol::schema_id;
 use ringlog_reactor::mailbox::Receiver;
 use ringlog_schemas::registry::{Refusal, Version};
@@ -84,9 +84,13 @@ impl Registry {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (link, from_cores) = RegistryLink::new();
         let log = Log::new(mode == RegistryMode::On, link);
-        let (decoder, requests) = Default::default();
-        let running =
-            Running { runtime: runtime.handle().clone(), log: Arc::new(log), host, decoder, requests };
+        let running = Running {
+            runtime: runtime.handle().clone(),
+            log: Arc::new(log),
+            host,
+            decoder: Default::default(),
+            requests: Default::default(),
+        };
         let (log, host) = (Arc::clone(&running.log), Arc::clone(&running.host));
         runtime.spawn(async move {
             if let Some(user) = host.own_user().await {
@@ -187,8 +191,8 @@ impl Registry {
 }
 
 /// Each request has a task, so that one that waits for the end of `_schemas` delays no other.
-async fn answer_cores(log: Arc<Log>, from_cores: Receiver<Question>) {
-    while let Some(Question { subject, ids, answer }) = from_cores.recv().await {
+async fn answer_cores(log: Arc<Log>, from_cores: Receiver<IdsRequest>) {
+    while let Some(IdsRequest { subject, ids, answer }) = from_cores.recv().await {
         let log = Arc::clone(&log);
         tokio::spawn(async move { answer.send(log.unknown_ids(&subject, ids).await) });
     }

@@ -80,8 +80,15 @@ fn unavailable(why: impl std::fmt::Display) -> Refusal {
 
 impl Log {
     pub fn new(is_writable: bool, link: RegistryLink) -> Log {
-        let (client, view, moved, outage, producer) = Default::default();
-        Log { is_writable, link, client, view, moved, outage, producer }
+        Log {
+            is_writable,
+            link,
+            client: Default::default(),
+            view: Default::default(),
+            moved: Default::default(),
+            outage: Default::default(),
+            producer: Default::default(),
+        }
     }
 
     /// What this node has read so far.

@@ -84,7 +84,7 @@ impl Connection {
         let caller = RefCell::new(Arc::new(caller));
         let throttle =
             RefCell::new(Rc::new(Throttle::new(core.shard.security(), Arc::clone(&caller.borrow()))));
-        let (outbox, session, share, last_resort) = Default::default();
+        let outbox = Rc::default();
         let replies = ReplyQueue::new(&outbox, core.shard.meters());
         let client = Rc::new(Client {
             core,
@@ -94,9 +94,9 @@ impl Connection {
             throttle,
             outbox,
             replies,
-            session,
-            share,
-            last_resort,
+            session: Default::default(),
+            share: Default::default(),
+            last_resort: Default::default(),
         });
         Rc::new_cyclic(|this| Connection { client, table, this: this.clone() })
     }

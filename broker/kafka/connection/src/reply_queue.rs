@@ -96,17 +96,16 @@ impl ReplyQueue {
     /// For a new connection.
     pub fn new(outbox: &Rc<Outbox>, meters: &Rc<Meters>) -> Rc<ReplyQueue> {
         let (outbox, meters) = (Rc::clone(outbox), Rc::clone(meters));
-        let (requests, slots, first_ticket, is_working, is_last, has_work, shortened) = Default::default();
         Rc::new(ReplyQueue {
             outbox,
             meters,
-            requests,
-            slots,
-            first_ticket,
-            is_working,
-            is_last,
-            has_work,
-            shortened,
+            requests: Default::default(),
+            slots: Default::default(),
+            first_ticket: Default::default(),
+            is_working: Default::default(),
+            is_last: Default::default(),
+            has_work: Default::default(),
+            shortened: Default::default(),
             last_topic: RefCell::default(),
             passed_bytes: Cell::new(0),
         })

@@ -60,10 +60,18 @@ fn an_earlier_release_cannot_register_before_a_new_leader_knows_the_level() {
     run(2, &[], async |machines| {
         machines.begin().await;
         machines.raise_level().await;
-        let (listeners, rack, damaged) = Default::default();
-        let info = NodeInfo { data: PROPOSER.data, generation: 1, start_id: 0, listeners, shards: 1, rack };
-        let register =
-            encode(&Command::Register { node: LATER, info, stopped_in_order: false, damaged }, FIRST);
+        let info = NodeInfo {
+            data: PROPOSER.data,
+            generation: 1,
+            start_id: 0,
+            listeners: Default::default(),
+            shards: 1,
+            rack: Default::default(),
+        };
+        let register = encode(
+            &Command::Register { node: LATER, info, stopped_in_order: false, damaged: Default::default() },
+            FIRST,
+        );
         let mut proposing = Vec::new();
         for node in 1..=NODES {
             let (cluster, register) = (cluster_of(machines, node).await, register.clone());

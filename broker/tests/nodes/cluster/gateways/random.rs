@@ -168,16 +168,15 @@ async fn run_plan(nodes: &Nodes<'_>, seed: u64) {
         .ask_all([declare_exchange("all", "fanout")].into_iter().chain(queues.into_iter().flatten()))
         .await;
     assert_eq!(nodes.mqtt(1, hello("reader", 3600)).await.subscribe("k/#", 2).await, Some(2));
-    let (is_calm, sent, confirmed, read, settled, unreleased) = Default::default();
     let plan = &Plan {
         nodes,
         random: Random::new(seed).into(),
-        is_calm,
-        sent,
-        confirmed,
-        read,
-        settled,
-        unreleased,
+        is_calm: Default::default(),
+        sent: Default::default(),
+        confirmed: Default::default(),
+        read: Default::default(),
+        settled: Default::default(),
+        unreleased: Default::default(),
     };
     let writers =
         join_all(PROTOCOLS.map(|protocol| plan.again_and_again(async move || plan.writer(protocol).await)));

@@ -36,8 +36,13 @@ pub(super) struct Turns {
 
 impl Turns {
     pub fn new(has_thread: bool) -> io::Result<Turns> {
-        let (state, has_waiter, seat) = Default::default();
-        Ok(Turns { state, callers: Epoll::new()?, has_waiter, has_thread, seat })
+        Ok(Turns {
+            state: Default::default(),
+            callers: Epoll::new()?,
+            has_waiter: Default::default(),
+            has_thread,
+            seat: Default::default(),
+        })
     }
 
     pub fn set_seat(&self, seat: Seat) {
