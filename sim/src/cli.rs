@@ -35,7 +35,7 @@ Examples:
   cargo run --release -p ringlog-sim -- --seeds 1..200          a range, without its end
   cargo run --release -p ringlog-sim -- --minutes 60            new seeds for an hour
   cargo run --release -p ringlog-sim -- controls                shows that every checker can fail
-  cargo run --release -p ringlog-sim --features mutants -- mutants   shows that the known bugs are found
+  cargo run --release -p ringlog-sim --features mutants -- mutants   shows that the mutants are found
 
 docs/testing.md explains how to read a failure.";
 

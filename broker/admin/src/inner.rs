@@ -55,8 +55,8 @@ async fn to_this_node(cores: &Cores, caller: Caller) -> io::Result<Box<dyn Duple
 }
 
 /// Asks another node for figures of the console.
-pub async fn ask(cores: &Cores, node: u32, question: String) -> io::Result<Vec<u8>> {
-    let mut stream = to_other_node(cores, node, Opening::ConsoleRequest(question)).await?;
+pub async fn ask(cores: &Cores, node: u32, request: String) -> io::Result<Vec<u8>> {
+    let mut stream = to_other_node(cores, node, Opening::ConsoleRequest(request)).await?;
     let mut answer = vec![0; (stream.read_u32_le().await? as usize).min(MAX_FIGURES_BYTES)];
     stream.read_exact(&mut answer).await?;
     Ok(answer)

@@ -96,10 +96,10 @@ impl Host {
     }
 
     /// Gives the console of another node the figures of this one. Any other asker gets no answer.
-    async fn answer(&self, stream: Stream, hello: Hello, question: String) -> Option<()> {
+    async fn answer(&self, stream: Stream, hello: Hello, request: String) -> Option<()> {
         let check = async move |home: Rc<Shard>| home.replicas()?.check_member(&hello).ok();
         self.cores.call(HOME_SHARD, check).await??;
-        let figures = self.stage.figures(question).await?;
+        let figures = self.stage.figures(request).await?;
         let length = u32::try_from(figures.len()).ok()?.to_le_bytes().to_vec();
         let answer = [Packet::Welcome { from: self.identity.me }.encode(0), length, figures];
         stream.send(answer.map(Into::into).into()).await.ok()
@@ -123,8 +123,8 @@ impl Host {
                 Ok(Ok(Opening::InnerClient(client))) => {
                     return self.serve_inner(stream, checked.map(|()| (hello, client))).await;
                 }
-                Ok(Ok(Opening::ConsoleRequest(question))) if checked.is_ok() => {
-                    let _sent = timeout(HANDSHAKE_WITHIN, self.answer(stream, hello, question)).await;
+                Ok(Ok(Opening::ConsoleRequest(request))) if checked.is_ok() => {
+                    let _sent = timeout(HANDSHAKE_WITHIN, self.answer(stream, hello, request)).await;
                     return;
                 }
                 _ => return,

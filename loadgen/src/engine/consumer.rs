@@ -47,14 +47,14 @@ impl Reading {
         loop {
             match subscriber.next(&mut records).await {
                 Ok(()) => self.take(&records),
-                Err(error) => return self.trouble(&error),
+                Err(error) => return self.report_error(&error),
             }
             records.clear();
         }
     }
 
     /// Reports an error that ends the consumer.
-    pub fn trouble(&self, error: &TargetError) {
+    pub fn report_error(&self, error: &TargetError) {
         self.worker.consumer_ended(format!("consumer {}: {error}", self.index));
     }
 
@@ -74,7 +74,7 @@ impl Reading {
         self.worker.control.received.fetch_add(records.len() as u64, Ordering::Relaxed);
         if faults_before < MAX_FAULTS && ledger.faults() >= MAX_FAULTS {
             let first = ledger.first_problem().unwrap_or_default();
-            self.worker.trouble(format!(
+            self.worker.report_error(format!(
                 "{} records were damaged, doubled or reordered; the first: {first}",
                 ledger.faults()
             ));

@@ -89,7 +89,7 @@ async fn run<T: Target>(
         outstanding: Cell::new(0),
         publishing: Cell::new(0),
         published: Cell::new(false),
-        troubled: Cell::new(false),
+        has_reported_error: Cell::new(false),
         publishers: Scope::default(),
         collecting: Scope::default(),
         consumers: Scope::default(),
@@ -151,7 +151,7 @@ impl<C: Connection> Reader<C> {
         };
         match subscriber {
             Ok(subscriber) => self.reading.run(subscriber).await,
-            Err(error) => self.reading.trouble(&error),
+            Err(error) => self.reading.report_error(&error),
         }
     }
 }

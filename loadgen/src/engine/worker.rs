@@ -72,7 +72,7 @@ pub struct Worker {
     /// Producers that still send records.
     pub publishing: Cell<usize>,
     pub published: Cell<bool>,
-    pub troubled: Cell<bool>,
+    pub has_reported_error: Cell<bool>,
     /// The scopes of three groups of tasks: producers; collectors of acks; consumers and the clock.
     pub publishers: Scope,
     pub collecting: Scope,
@@ -123,9 +123,9 @@ impl Worker {
     }
 
     /// Reports an error that should end the run. Only the first one is reported.
-    pub fn trouble(&self, words: String) {
-        if !self.troubled.replace(true) {
-            self.say(Event::Trouble(words));
+    pub fn report_error(&self, message: String) {
+        if !self.has_reported_error.replace(true) {
+            self.say(Event::Trouble(message));
         }
     }
 
@@ -165,8 +165,8 @@ impl Worker {
             bucket.failed += 1;
             bucket.error(&error.reason, 1);
         }
-        if !self.troubled.get() {
-            self.trouble(words());
+        if !self.has_reported_error.get() {
+            self.report_error(words());
         }
     }
 

@@ -42,7 +42,7 @@ fn first_seed_that_finds(mutant: &'static str) -> Option<u64> {
 
 /// Tests all mutants, or the one in `RINGLOG_MUTANT`.
 #[test]
-fn every_known_bug_is_found() {
+fn every_mutant_is_found() {
     let only = std::env::var("RINGLOG_MUTANT").ok();
     let all = MACHINES.iter().chain(CONTROLLER).chain(SEVERAL_LOGS);
     let chosen = all.filter(|mutant| only.as_deref().is_none_or(|only| only == **mutant));

@@ -14,7 +14,7 @@ pub type Answer = Result<Vec<u32>, String>;
 
 /// Asks whether a subject has these ids.
 #[derive(Debug)]
-pub struct Question {
+pub struct IdsRequest {
     pub subject: String,
     pub ids: Vec<u32>,
     pub answer: oneshot::Sender<Answer>,
@@ -23,15 +23,15 @@ pub struct Question {
 /// The way to the registry. Clones lead to the same one.
 #[derive(Clone, Debug)]
 pub struct RegistryLink {
-    questions: Sender<Question>,
+    requests: Sender<IdsRequest>,
     changes: Arc<AtomicU64>,
 }
 
 impl RegistryLink {
     /// Creates the link. Also returns the requests, which the registry must answer.
-    pub fn new() -> (RegistryLink, Receiver<Question>) {
-        let (questions, asked) = channel(WAITING_SCHEMA_QUESTIONS);
-        (RegistryLink { questions, changes: Arc::default() }, asked)
+    pub fn new() -> (RegistryLink, Receiver<IdsRequest>) {
+        let (requests, asked) = channel(WAITING_SCHEMA_QUESTIONS);
+        (RegistryLink { requests, changes: Arc::default() }, asked)
     }
 
     /// How often the registry has changed. An answer holds while this is the same as before its request.
@@ -49,7 +49,7 @@ impl RegistryLink {
     pub async fn unknown_ids(&self, subject: String, ids: Vec<u32>) -> Answer {
         let (answer, answered) = oneshot::channel();
         // Without a registry the request is dropped, and so the wait for its answer ends.
-        drop(self.questions.send(Question { subject, ids, answer }).await);
+        drop(self.requests.send(IdsRequest { subject, ids, answer }).await);
         answered.await.unwrap_or_else(|| Err("the schema registry has failed".to_owned()))
     }
 }

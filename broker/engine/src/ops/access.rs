@@ -319,16 +319,16 @@ pub(super) fn may_write_any(shard: &Shard, caller: &Caller) -> bool {
 
 /// What a client may do with an open partition. While the ACLs stay the same, a check is one comparison.
 #[derive(Clone)]
-pub(super) struct Rights {
+pub(super) struct PartitionPermissions {
     topic: Arc<Topic>,
     /// The version of the ACLs, and a bit for each operation that they allow.
     allowed: Cell<(u64, u32)>,
 }
 
-impl Rights {
+impl PartitionPermissions {
     /// For a partition of this topic.
-    pub fn new(topic: Arc<Topic>) -> Rights {
-        Rights { topic, allowed: Cell::default() }
+    pub fn new(topic: Arc<Topic>) -> PartitionPermissions {
+        PartitionPermissions { topic, allowed: Cell::default() }
     }
 
     /// As [`check`], always for the same client.

@@ -9,7 +9,7 @@ use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::inside::Inside;
 use ringlog_storage::{AbortedTransaction, Partition, PartitionConfig, PartitionId, ReadBatches};
 
-use super::access::{Allowed, Denied, Rights};
+use super::access::{Allowed, Denied, PartitionPermissions};
 use super::error::ErrorKind;
 use super::last_resort::LastResort;
 use super::owners;
@@ -120,7 +120,7 @@ pub fn followed(
 /// is one comparison.
 pub struct OpenPartition {
     partition: LedPartition,
-    rights: Rights,
+    permissions: PartitionPermissions,
     /// The epoch of the leader, if it was opened at a follower.
     followed: Option<i32>,
 }
@@ -138,7 +138,11 @@ impl OpenPartition {
         last_resort: &LastResort,
     ) -> Result<OpenPartition, FindError> {
         let (topic, log) = topics::find(shard, *topic, partition, last_resort)?;
-        Ok(OpenPartition { partition: LedPartition(log), rights: Rights::new(topic), followed: None })
+        Ok(OpenPartition {
+            partition: LedPartition(log),
+            permissions: PartitionPermissions::new(topic),
+            followed: None,
+        })
     }
 
     /// Finds a partition that this core leads, or that a consumer may read at this follower.
@@ -153,7 +157,7 @@ impl OpenPartition {
             let (log, epoch) = shard.replicas()?.followed(PartitionId { topic: topic.id, partition })?;
             Some(OpenPartition {
                 partition: LedPartition(log),
-                rights: Rights::new(topic),
+                permissions: PartitionPermissions::new(topic),
                 followed: Some(epoch),
             })
         };
@@ -162,7 +166,7 @@ impl OpenPartition {
 
     /// Checks one request of the client.
     pub fn check<A: Action>(&self, shard: &Shard, caller: &Caller) -> Result<AllowedPartition<A>, Denied> {
-        Ok(self.rights.check::<A>(shard, caller)?.for_part(self.partition.clone()))
+        Ok(self.permissions.check::<A>(shard, caller)?.for_part(self.partition.clone()))
     }
 
     /// Checks a request that waits for records.
@@ -170,7 +174,7 @@ impl OpenPartition {
         let partition = self.check(shard, caller)?;
         Ok(Reader {
             partition,
-            rights: self.rights.clone(),
+            permissions: self.permissions.clone(),
             caller: Arc::clone(caller),
             followed: self.followed,
         })
@@ -180,7 +184,7 @@ impl OpenPartition {
 /// A client that waits for records. It may lose its permission meanwhile.
 pub struct Reader {
     pub(super) partition: AllowedPartition<to::Consume>,
-    rights: Rights,
+    permissions: PartitionPermissions,
     caller: Arc<Caller>,
     /// The epoch of the leader, if the client reads at a follower.
     followed: Option<i32>,
@@ -196,7 +200,7 @@ impl Reader {
         let topic = shard.topics().borrow().find(id.topic).cloned().ok_or(ErrorKind::UnknownTopic)?;
         Ok(Reader {
             partition: led(shard, id)?,
-            rights: Rights::new(topic),
+            permissions: PartitionPermissions::new(topic),
             caller: Arc::clone(caller),
             followed: None,
         })
@@ -226,6 +230,6 @@ impl Reader {
     /// Checks that the client may still read.
     #[inline]
     pub(crate) fn check_again(&self, shard: &Shard) -> Result<(), Denied> {
-        self.rights.check::<to::Consume>(shard, &self.caller).map(drop)
+        self.permissions.check::<to::Consume>(shard, &self.caller).map(drop)
     }
 }

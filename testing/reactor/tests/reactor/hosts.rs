@@ -422,7 +422,7 @@ fn a_disk_is_not_replaced_under_a_process() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn a_known_bug_may_be_on_one_host_only() {
+fn a_mutant_may_be_on_one_host_only() {
     let simulation = Simulation::new(1);
     let (server, client) = (host(&simulation, "server", SERVER), host(&simulation, "client", CLIENT));
     async fn has(host: &Host, name: &'static str) -> bool {
@@ -441,7 +441,7 @@ fn a_known_bug_may_be_on_one_host_only() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn a_known_bug_is_there_only_where_it_was_asked_for() {
+fn a_mutant_is_there_only_where_it_was_asked_for() {
     let simulation = Simulation::new(1);
     let server = host(&simulation, "server", SERVER);
     simulation.set_mutant(Some("forgets to sync"));

@@ -1,5 +1,5 @@
 //! Tests of the storage through its public interface. They are one program, so that `common` is compiled and
-//! linked once. The tests beside this folder are programs of their own, because they also run with `mutants`.
+//! linked once.
 
 mod at_random;
 mod check;
