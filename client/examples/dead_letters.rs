@@ -1,5 +1,5 @@
-//! Moves the orders that cannot be handled to a dead-letter topic, so that they hold up no others and are not
-//! lost. Headers say where each one came from, and why it has failed.
+//! Moves the orders that cannot be handled to a dead-letter topic, so that they do not block other orders and
+//! are not lost. Headers say where each one came from, and why it has failed.
 //!
 //! ```sh
 //! ringlog topic create orders && ringlog topic create orders.dead

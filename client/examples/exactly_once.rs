@@ -50,7 +50,7 @@ pub async fn run(client: &Client, name: &str, stop: impl Future) -> Result<(), B
             Ok(()) => {}
             Err(error) if error.is_retryable() => {
                 eprintln!("{error}; going on at the last commit");
-                // After its end, the offsets of the group say exactly which orders have their invoices.
+                // After the transaction ends, the group's offsets show exactly which orders have invoices.
                 tokio::select! {
                     _ = &mut stop => break,
                     ended = end(&mut transaction) => ended?,
@@ -81,7 +81,7 @@ async fn invoice(
 async fn end(transaction: &mut Transaction) -> Result<(), AdminError> {
     loop {
         match transaction.abort().await {
-            // The commit that has failed had its effect.
+            // The commit that returned an error has taken effect anyway.
             Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::InvalidTransaction => {
                 return Ok(());
             }

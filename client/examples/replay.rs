@@ -36,7 +36,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                 records += 1;
                 bytes += record.value.as_ref().map_or(0, |value| value.len() as u64);
             }
-            // The last records may be missing, as in a compacted topic. A batch still says how far it goes.
+            // The last records may be missing, as in a compacted topic. The batch still has its end offset.
             if batch.next_offset >= end {
                 ends.remove(&batch.partition);
             }

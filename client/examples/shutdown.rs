@@ -36,7 +36,7 @@ pub async fn run(client: &Client, stop: impl Future) -> Result<(), Box<dyn Error
     let invoices = client.producer("invoices").build().await?;
     let mut orders = client.consumer_group("invoicing").topics(["orders"]).build().await?;
     let served = serve(&mut orders, &invoices, stop).await;
-    // Also after an error. The order that has failed is not committed, so the next member gets it.
+    // Shuts down also after an error. The failed order is not committed, so the next member gets it.
     let left = orders.shutdown(DEADLINE).await;
     let closed = invoices.close(DEADLINE).await;
     served.and(left.map_err(Into::into)).and(closed.map_err(Into::into))
@@ -55,7 +55,7 @@ async fn serve(
             order = orders.next() => order?,
         };
         invoices.send(Record::from(order.clone())).await?.await?;
-        // Asking for the next order would say the same, but the service may stop first.
+        // Asking for the next order would also mark this one, but the service may stop before that.
         committer.mark(&order);
     }
 }

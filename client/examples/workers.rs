@@ -1,4 +1,4 @@
-//! A service with a consumer group and parallel workers. After a crash, it goes on at the first order that no
+//! A service with a consumer group and parallel workers. After a crash, it resumes at the first order that no
 //! worker had finished.
 //!
 //! ```sh
@@ -54,7 +54,7 @@ pub async fn run<F: Future<Output = ()> + Send + 'static>(
                     drop(worker);
                 });
             }
-            // A revoked partition waits for its marks by itself.
+            // Nothing to do: the member itself waits for the marks of a revoked partition.
             Ok(change) => eprintln!("{change:?}"),
             // The member tries again.
             Err(error) => eprintln!("{error}"),

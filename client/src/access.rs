@@ -65,11 +65,11 @@ impl Admin {
         self.list_access(AccessRequest::Users).await.map(mechanisms_by_user)
     }
 
-    /// Adds a user, or replaces its password. The earlier one is accepted for `old_valid` more. The password
-    /// is hashed here, which takes some milliseconds, and is not sent.
+    /// Adds a user, or replaces its password. The old password stays valid for `old_valid`. The password is
+    /// hashed here, which takes some milliseconds, and is not sent.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn set_password(
         &self,
         user: &str,
@@ -104,7 +104,7 @@ impl Admin {
     /// expires.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn remove_user(&self, user: &str) -> Result<(), AdminError> {
         self.change_access(
             Hash::ALL.map(|hash| Key::User(user.to_owned(), hash).remove()).into(),
@@ -124,7 +124,7 @@ impl Admin {
     /// Adds ACLs. An ACL that exists already is unchanged.
     ///
     /// # Cancel safety
-    /// If it is dropped, all, some or none of the changes may be made. It can be repeated.
+    /// If the future is dropped, all, some or none of the changes may be made. It can be repeated.
     pub async fn add_rules(&self, rules: &[Rule]) -> Result<(), AdminError> {
         self.change_access(
             rules.iter().map(|rule| Key::Rule(rule.clone()).put(&())).collect(),
@@ -136,7 +136,7 @@ impl Admin {
     /// Removes ACLs. The change also applies to clients that are connected.
     ///
     /// # Cancel safety
-    /// If it is dropped, all, some or none of the changes may be made. It can be repeated.
+    /// If the future is dropped, all, some or none of the changes may be made. It can be repeated.
     pub async fn remove_rules(&self, rules: &[Rule]) -> Result<(), AdminError> {
         self.change_access(
             rules.iter().map(|rule| Key::Rule(rule.clone()).remove()).collect(),
@@ -166,7 +166,7 @@ impl Admin {
     /// Sets quotas of some clients. `None` removes one.
     ///
     /// # Cancel safety
-    /// If it is dropped, all, some or none of the changes may be made. It can be repeated.
+    /// If the future is dropped, all, some or none of the changes may be made. It can be repeated.
     pub async fn set_quotas(
         &self,
         clients: &Entity,

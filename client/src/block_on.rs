@@ -18,7 +18,7 @@ thread_local! {
     static LAST_USED: RefCell<Weak<EventLoop>> = const { RefCell::new(Weak::new()) };
 }
 
-/// This thread uses a client with this event loop.
+/// Records that this thread uses the client with this event loop.
 pub(crate) fn remember(event_loop: &Arc<EventLoop>) {
     // `try_with` fails only while the thread ends.
     let _ = LAST_USED.try_with(|last| {
@@ -28,7 +28,7 @@ pub(crate) fn remember(event_loop: &Arc<EventLoop>) {
     });
 }
 
-/// A client without a thread. Its futures are ready only if the thread that waits for them runs it.
+/// A client without a thread. Its futures are ready only if the waiting thread runs the client's driver.
 #[derive(Clone, Debug)]
 pub(crate) struct Polled(Weak<EventLoop>);
 

@@ -142,9 +142,9 @@ impl Client {
         TransactionBuilder::new(self.commands.clone(), id)
     }
 
-    /// Says what came of records, after a crash of the application or of the broker. The producers that sent
-    /// them must have ended: if one is still running, its records are refused from now on. So the answers are
-    /// final.
+    /// Finds out whether records were written, after a crash of the application or of the broker. The
+    /// producers that sent them must have ended: if one is still running, its records are refused from now
+    /// on. So the answers are final.
     ///
     /// It works while the broker knows the name of the producer: up to seven days after its last record. Ask
     /// before the records expire: after that, a record that was never written may count as written.
@@ -261,7 +261,7 @@ impl ClientBuilder {
     }
 
     /// How long a request may wait for its reply. After that the connection is closed; default 30 seconds.
-    /// The time does not count in which the broker says that it holds requests because of a quota.
+    /// Time in which the broker reports that it throttles the client does not count.
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.request_timeout = timeout;
         self
@@ -326,7 +326,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Connects by `dialer`, first to this node. It decides where the driver runs.
+    /// Connects through `dialer`, first to this node. The dialer decides where the driver runs.
     #[doc(hidden)]
     pub async fn dial(mut self, dialer: crate::dialer::Dialer, node: u32) -> Result<Client, ConnectError> {
         self.dialer = Some(dialer);

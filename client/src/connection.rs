@@ -65,7 +65,8 @@ impl Connections {
         }
     }
 
-    /// One side has not accepted who the other one is. Only a change of their settings ends such an outage.
+    /// Reports that authentication or a certificate was refused. Only a change of settings ends such an
+    /// outage.
     pub fn refused(&self, address: &Arc<str>, reason: &dyn fmt::Display) {
         if self.was_accepted.swap(false, Ordering::Relaxed) {
             tracing::warn!(broker = %address, %reason, "the login or a certificate was refused; trying again");

@@ -21,7 +21,7 @@ impl std::panic::UnwindSafe for Dialer {}
 impl std::panic::RefUnwindSafe for Dialer {}
 
 impl Dialer {
-    /// What stands for the address of a node, also in errors.
+    /// The text that replaces the address of a node, also in errors.
     pub fn address_of(node: u32) -> String {
         format!("node-{node}")
     }

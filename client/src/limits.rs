@@ -47,10 +47,11 @@ pub(crate) const WAKES_HELD_FOR: Duration = Duration::from_micros(200);
 /// shard the client makes another connection.
 pub(crate) const PARTITIONS_PER_CONNECTION: usize = MAX_SUBSCRIPTIONS;
 
-/// How large a batch grows before it is closed. From half of this on, the broker writes it only once.
+/// How large a batch grows before it is closed. By default, the broker writes a batch of at least half this
+/// size directly to its segment, and not to the journal.
 pub(crate) const DEFAULT_BATCH_BYTES: usize = 512 << 10;
 /// The memory with which a new batch may start, however many partitions share the producer's budget. It is
-/// also the size of batches for which the default is too large.
+/// also the batch size with compression or without acks.
 pub(crate) const MODEST_BATCH_BYTES: usize = 64 << 10;
 /// Refusals do not make later batches smaller than this, the lowest limit of a topic.
 pub(crate) const LEAST_BATCH_BYTES: usize = 1 << 10;
@@ -82,13 +83,13 @@ pub(crate) const SPARE_PREFETCH_BYTES: usize = 8 << 20;
 /// The credit of one such turn, and how long the others wait for its first push.
 pub(crate) const TURN_BYTES: usize = 256 << 10;
 pub(crate) const TURN_WITHIN: Duration = Duration::from_millis(200);
-/// How long a task may take records before it lets other tasks run, and how many it takes at most without a
-/// look at the clock.
+/// How long a task may take records before it lets other tasks run, and how many it takes at most without
+/// reading the clock.
 pub(crate) const YIELD_AFTER: Duration = Duration::from_micros(500);
 pub(crate) const MAX_RECORDS_UNTIMED: u32 = 128;
 /// How many offsets of partitions are looked up at the same time.
 pub(crate) const OFFSETS_ASKED_AT_ONCE: usize = 64;
-/// If the end of a partition cannot be looked up, a consumer starts at the records of this time. It is longer
+/// If the end of a partition cannot be looked up, a consumer starts this far in the past. This time is longer
 /// than the default delivery time-out, so that it covers what producers have kept during the outage.
 pub(crate) const UNKNOWN_END_COVERS: Duration = Duration::from_secs(300);
 
@@ -98,8 +99,8 @@ pub(crate) const DEFAULT_COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const STARTS_COMMITTED_WITHIN: Duration = Duration::from_secs(2);
 /// How long a revoked partition waits for the marks of its records.
 pub(crate) const MARKS_AWAITED_FOR: Duration = Duration::from_secs(10);
-/// How long a member waits before it tries again what has failed for the application: a partition, or a
-/// heartbeat.
+/// How long a member waits before it retries a partition or a heartbeat after an error that the application
+/// gets.
 pub(crate) const LASTING_ERROR_PAUSE: Duration = Duration::from_secs(2);
 /// How long a member takes at most to commit and leave in `close`.
 pub(crate) const MEMBER_CLOSED_WITHIN: Duration = Duration::from_secs(10);
@@ -112,10 +113,10 @@ pub(crate) const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const KEEPALIVE: Duration = Duration::from_secs(10);
 /// The time until a ping in a cluster, where another broker may lead instead of one that does not answer.
 pub(crate) const QUIET_AFTER: Duration = Duration::from_secs(1);
-/// How often the client looks for brokers that do not answer.
+/// How often the client checks for brokers that do not answer.
 pub(crate) const SILENCE_CHECKED_EVERY: Duration = Duration::from_millis(250);
 /// When a broker has sent nothing for this time although it owes an answer, the client asks the others who
-/// leads. In about this time a cluster replaces a leader that it does not hear.
+/// leads. In about this time a cluster replaces a leader that sends no heartbeats.
 pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(2);
 /// If a broker has not answered after this time, the client tries the next one too.
 pub(crate) const NEXT_BROKER_AFTER: Duration = Duration::from_millis(500);
@@ -129,7 +130,7 @@ pub(crate) const NEXT_LEADER_WITHIN: Duration = Duration::from_secs(10);
 pub(crate) const COORDINATOR_WITHIN: Duration = Duration::from_secs(60);
 /// How long the client looks for a node with the newest state of the cluster, if another one has answered.
 pub(crate) const CURRENT_FOUND_WITHIN: Duration = Duration::from_millis(2_500);
-/// How long such a node gets admin requests before the client checks its state again.
+/// How long the node with the newest state gets admin requests before the client checks its state again.
 pub(crate) const CURRENT_FOR: Duration = Duration::from_secs(1);
 
 /// How often a client looks for partitions that were added to its topics.

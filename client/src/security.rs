@@ -1,4 +1,4 @@
-//! How a client encrypts its connections, and who it says it is.
+//! How a client encrypts its connections, and how it authenticates.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -71,19 +71,19 @@ pub(crate) enum Method {
 }
 
 impl Login {
-    /// With SCRAM-SHA-256, which does not send the password. A line end after the password, as in a file, is
-    /// left out; if the broker refuses that, the password is tried with it.
+    /// Authenticates with SCRAM-SHA-256, which does not send the password. A line end after the password, as
+    /// in a file, is left out; if the broker refuses that, the password is tried with it.
     pub fn password(user: impl Into<String>, password: impl Into<Vec<u8>>) -> Login {
         Login::scram(Hash::Sha256, &user.into(), &password.into())
     }
 
-    /// With SCRAM-SHA-512.
+    /// Authenticates with SCRAM-SHA-512.
     pub fn password_sha512(user: impl Into<String>, password: impl Into<Vec<u8>>) -> Login {
         Login::scram(Hash::Sha512, &user.into(), &password.into())
     }
 
-    /// With OAUTHBEARER, which sends a signed token: use it with TLS. The driver calls `newest` for each
-    /// connection, and again before the token expires. It must not block.
+    /// Authenticates with OAUTHBEARER, which sends a signed token: use it with TLS. The driver calls `newest`
+    /// for each connection, and again before the token expires. `newest` must not block.
     pub fn token(newest: impl Fn() -> io::Result<String> + Send + Sync + 'static) -> Login {
         Login::of(Method::Token(AssertUnwindSafe(Box::new(newest))), None)
     }
@@ -104,7 +104,7 @@ impl Login {
         self.0.verbatim.as_ref().filter(|_| is_verbatim).unwrap_or(&self.0.usual)
     }
 
-    /// Whether the driver calls code of the application for it.
+    /// Whether authentication calls code of the application.
     pub(crate) fn has_callback(&self) -> bool {
         matches!(self.0.usual, Method::Token(_))
     }

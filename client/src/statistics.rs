@@ -27,8 +27,8 @@ pub struct Statistics {
     pub failed_records: u64,
     /// Bytes of the batches that consumers have received.
     pub read_bytes: u64,
-    /// From sending a batch until its acknowledgement has arrived. What the broker's `request_seconds` does
-    /// not have of this is the time of the network.
+    /// The time from sending a batch until its acknowledgement arrives. The difference from the broker's
+    /// `request_seconds` is the time in the network.
     pub produce_ack: Histogram,
     /// How long brokers have held requests because of a quota, summed over all connections.
     pub throttled: Duration,

@@ -38,7 +38,7 @@ struct Batching {
     linger: Duration,
 }
 
-/// An end that was requested, and whose outcome the application has not got.
+/// A commit or an abort that was requested, and whose outcome the application has not got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {
     Commit,
@@ -46,7 +46,7 @@ enum Ending {
     Failed(u64),
     /// Other members read the records of this transaction again, so its results must not become visible.
     Void,
-    /// The broker has aborted it, because it took too long.
+    /// The broker has aborted the transaction, because it took too long.
     TimedOut,
     Abort,
 }
@@ -82,7 +82,7 @@ impl TransactionBuilder {
     /// again: the id may belong to a successor by then.
     ///
     /// # Cancel safety
-    /// If it is dropped, the id may have been taken over. Build again.
+    /// If the future is dropped, the id may have been taken over. Build again.
     pub async fn build(self) -> Result<Transaction, AdminError> {
         self.take_over().await
     }
@@ -116,11 +116,11 @@ impl TransactionBuilder {
 pub struct Transaction {
     commands: CommandSender,
     id: Arc<str>,
-    /// What the broker knows the transaction by.
+    /// The producer id and the epoch that identify the transaction at the broker.
     stamp: TransactionReply,
-    /// By topic.
+    /// One producer for each topic.
     producers: BTreeMap<Arc<str>, Producer>,
-    /// The consumers whose offsets it has.
+    /// The consumers whose offsets are in the transaction.
     consumers: Vec<Rewind>,
     /// Whether the transaction has records or offsets. Without them, the broker does not know of it.
     is_open: bool,
@@ -129,14 +129,15 @@ pub struct Transaction {
 }
 
 impl Transaction {
-    /// Adds a record to the transaction. The delivery says when it is on stable storage; it is visible only
-    /// after the commit. Waiting for deliveries is not needed: [`commit`](Transaction::commit) does it.
+    /// Adds a record to the transaction. The delivery resolves when the record is on stable storage; it is
+    /// visible only after the commit. Waiting for deliveries is not needed: [`commit`](Transaction::commit)
+    /// does it.
     ///
     /// # Errors
     /// The record is not a part of the transaction then. Abort, unless the others are complete without it.
     ///
     /// # Cancel safety
-    /// If it is dropped before it is ready, the record is not a part of the transaction.
+    /// If the future is dropped before it is ready, the record is not a part of the transaction.
     pub async fn send(&mut self, topic: &str, record: Record) -> Result<Delivery, TransactionError> {
         self.settle().await?;
         let producer = match self.producers.get(topic) {
@@ -164,7 +165,8 @@ impl Transaction {
     /// consumer's [`instance_id`](crate::GroupBuilder::instance_id).
     ///
     /// # Cancel safety
-    /// If it is dropped, the offsets may be a part of the transaction or not. Call it again, or abort.
+    /// If the future is dropped, the offsets may be a part of the transaction or not. Call it again, or
+    /// abort.
     pub async fn commit_offsets(&mut self, consumer: &mut GroupConsumer) -> Result<(), TransactionError> {
         self.add_offsets(consumer).await
     }
@@ -199,8 +201,8 @@ impl Transaction {
     /// [`AdminError::OutcomeUnknown`], call it again: the transaction is committed once.
     ///
     /// # Cancel safety
-    /// If it is dropped, the transaction may be committed. Call it again to get the outcome: the transaction
-    /// is committed once. If the commit was already requested, [`abort`](Transaction::abort) and
+    /// If the future is dropped, the transaction may be committed. Call it again to get the outcome: the
+    /// transaction is committed once. If the commit was already requested, [`abort`](Transaction::abort) and
     /// [`send`](Transaction::send) complete it, and return an error that says so. If not, the transaction is
     /// still open.
     pub async fn commit(&mut self) -> Result<(), TransactionError> {
@@ -242,17 +244,17 @@ impl Transaction {
         }
     }
 
-    /// Gives all records and offsets of the transaction up. A consumer whose offsets it has reads again from
-    /// its last commit. One whose records were used without `commit_offsets` must
+    /// Aborts all records and offsets of the transaction. A consumer whose offsets were added reads again
+    /// from its last commit. One whose records were used without `commit_offsets` must
     /// [`rewind`](GroupConsumer::rewind).
     ///
     /// # Errors
     /// A refusal with the code [`InvalidTransaction`](ErrorCode::InvalidTransaction) if an earlier
-    /// [`commit`](Transaction::commit) that was dropped or has failed has committed the transaction. Do not
+    /// [`commit`](Transaction::commit) took effect, although it was dropped or returned an error. Do not
     /// repeat its work then. The next transaction can begin.
     ///
     /// # Cancel safety
-    /// If it is dropped, the next call of any method completes it. A commit then returns
+    /// If the future is dropped, the next call of any method completes it. A commit then returns
     /// [`TransactionError::AlreadyAborted`]. So does a send, if the transaction had offsets of a consumer.
     pub async fn abort(&mut self) -> Result<(), AdminError> {
         if self.ending != Some(Ending::Commit) {
@@ -285,7 +287,7 @@ impl Transaction {
         match self.ending {
             None => Ok(()),
             Some(Ending::Abort) if self.consumers.is_empty() => Ok(self.give_up().await?),
-            // The abort rewinds the consumers, so the record that the program has in hand comes again.
+            // The abort rewinds the consumers, so the record that the program is processing comes again.
             Some(Ending::Abort | Ending::Failed(_) | Ending::Void | Ending::TimedOut) => self.finish().await,
             // `ending` stays: a program that aborts after this error must learn of the commit there too.
             Some(Ending::Commit) => match self.end(true).await {
@@ -303,7 +305,7 @@ impl Transaction {
         }
         let TransactionReply { producer, epoch } = self.stamp;
         let end = TransactionAction::End { producer, epoch, is_commit };
-        // From now on, the broker refuses what is still on its way.
+        // From now on, the broker refuses the batches that are still in flight.
         self.stamp = transact(&self.commands, &self.id, end).await?;
         self.producers.clear();
         self.consumers.drain(..).for_each(|consumer| consumer.ended(is_commit));

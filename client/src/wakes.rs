@@ -37,7 +37,7 @@ pub(crate) fn wake(waker: Waker) {
     waker.into_iter().for_each(Waker::wake);
 }
 
-/// Call this before a callback. A shared thread may still be running a client that has just got one.
+/// Call this before a callback. A shared thread may still be running a client that has just got a callback.
 pub(crate) fn release_before_callback() {
     #[cfg(all(target_os = "linux", not(ringlog_portable)))]
     if HELD.try_with(|held| held.borrow().is_on) == Ok(true) {
@@ -69,7 +69,7 @@ pub(crate) mod background {
         HELD.with_borrow_mut(|held| held.wakers = wakers);
     }
 
-    /// Wakes the tasks if the first one has waited long enough, and goes on holding.
+    /// Wakes the tasks if the first one has waited long enough, and keeps holding later wake-ups.
     pub fn release_overdue() {
         if HELD.with_borrow(|held| held.since).is_some_and(|since| now() - since >= WAKES_HELD_FOR) {
             release();

@@ -1,4 +1,4 @@
-//! What the broker says about a cluster and its groups, and what an operator can change. The messages of the
+//! Descriptions of a cluster and its groups, and the changes that an operator can make. The messages of the
 //! protocol have the same fields today, and may get more. These types are frozen: programs build them, and
 //! name all their fields and variants.
 
@@ -120,7 +120,7 @@ conversions! { PartitionReplicas { partition leader leader_epoch replicas in_syn
 pub struct ReplicaState {
     /// The number of the partition.
     pub partition: u32,
-    /// The epoch of its last record; -1 if it has none.
+    /// The epoch of the last record; -1 if the log is empty.
     pub last_epoch: i32,
     /// The first offset in the log.
     pub start_offset: i64,
@@ -128,7 +128,7 @@ pub struct ReplicaState {
     pub high_watermark: i64,
     /// The offset after the last record.
     pub end_offset: i64,
-    /// The bytes of its records.
+    /// The size of the log's records, in bytes.
     pub bytes: u64,
     /// Whether the log is corrupt.
     pub is_quarantined: bool,

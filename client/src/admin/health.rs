@@ -20,7 +20,7 @@ pub struct ClusterHealth {
     /// How many more nodes may fail, whichever they are, while all partitions take records. `None` if the
     /// metadata quorum has no leader.
     pub survives: Option<u32>,
-    /// What limits that number, for people.
+    /// A message for the operator that explains what limits `survives`.
     pub limit: String,
     /// What running nodes report about themselves: by node, the worst first.
     pub symptoms: Vec<Symptom>,
@@ -34,9 +34,9 @@ pub struct Symptom {
     pub node: u32,
     /// Whether the node cannot do all of its work. Otherwise this is only a hint.
     pub is_fault: bool,
-    /// A word for programs, such as `disk_hangs`. Later versions may add more.
+    /// A machine-readable name, such as `disk_hangs`. Later versions may add more.
     pub cause: String,
-    /// For people: what is wrong, and what to do.
+    /// A message for the operator: what is wrong, and what to do.
     pub message: String,
 }
 

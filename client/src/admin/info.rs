@@ -1,4 +1,4 @@
-//! What the broker says about topics, consumer groups and offsets.
+//! Descriptions of topics, consumer groups and offsets, as the broker returns them.
 
 use std::collections::BTreeMap;
 
@@ -24,9 +24,9 @@ pub struct TopicInfo {
 pub struct PartitionInfo {
     /// The partition's number in the topic, from 0.
     pub partition: u32,
-    /// The shard that owns it.
+    /// The shard that owns the partition.
     pub shard: u32,
-    /// The node that leads it.
+    /// The node that leads the partition.
     pub leader: u32,
     /// The epoch of its current leader.
     pub leader_epoch: i32,

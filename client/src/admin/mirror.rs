@@ -32,7 +32,7 @@ impl Admin {
         self.commands.call(work).await
     }
 
-    /// All mirrors, and how far they are. One that was promoted is gone when its topics accept producers.
+    /// All mirrors and their progress. A promoted mirror leaves this list when its topics accept producers.
     ///
     /// # Errors
     /// A refusal if the user may not describe the cluster, or the broker is too old to know mirrors.
@@ -43,13 +43,13 @@ impl Admin {
         Ok(self.ask_mirror("", MirrorAction::Describe).await?.mirrors)
     }
 
-    /// Creates, changes or promotes a mirror. It returns when the cluster has stored that.
+    /// Creates, changes or promotes a mirror. It returns when the cluster has stored the change.
     ///
     /// # Errors
     /// A refusal that says why the source cannot be mirrored, or what else is wrong.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn change_mirror(&self, name: &str, action: MirrorAction) -> Result<(), AdminError> {
         self.ask_mirror(name, action).await.map(drop)
     }

@@ -50,7 +50,7 @@ impl Admin {
     /// Changes settings of a topic; `None` sets the default. All other settings stay as they are.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn alter_topic(
         &self,
         name: &str,
@@ -64,7 +64,7 @@ impl Admin {
     /// partition than before.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn add_partitions(&self, name: &str, partitions: u32) -> Result<(), AdminError> {
         let ask = AlterTopic { partitions, name: name.to_owned(), config: Vec::new() };
         requests::alter_topic(&self.commands, ask).await
@@ -73,7 +73,7 @@ impl Admin {
     /// Deletes a topic and all its records.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn delete_topic(&self, name: &str) -> Result<(), AdminError> {
         requests::delete_topic(&self.commands, name).await
     }
@@ -108,16 +108,16 @@ impl Admin {
     /// 0.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn change_cluster(&self, change: ChangeCluster) -> Result<u32, AdminError> {
         requests::change_cluster(&self.commands, change.into()).await
     }
 
-    /// Describes the releases of the cluster's nodes, and decides when the feature level rises.
-    /// This is refused while a broker before version 0.2 leads the metadata quorum.
+    /// Describes the releases of the cluster's nodes, and decides when the feature level rises. This is
+    /// refused while a broker older than version 0.2 leads the metadata quorum.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn upgrade(&self, action: UpgradeAction) -> Result<UpgradeInfo, AdminError> {
         requests::upgrade(&self.commands, action.into()).await
     }
@@ -133,8 +133,8 @@ impl Admin {
         self.needs(None).await.map(restart::with_leader_last)
     }
 
-    /// Whether these nodes may stop together, such as all those of one machine. The result has the number of
-    /// the first one.
+    /// Whether these nodes may stop together, such as all nodes of one machine. The result has the number of
+    /// the first node.
     ///
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
@@ -142,14 +142,15 @@ impl Admin {
         Ok(self.needs(Some(nodes)).await?.remove(0))
     }
 
-    /// What needs the nodes `together`. With `None`, what needs each single node.
+    /// Finds the partitions and the quorum that depend on the nodes `together`. With `None`, it does that for
+    /// each single node.
     #[boxed_lazily(Send + Sync)]
     async fn needs(&self, together: Option<&[u32]>) -> Result<Vec<NodeRestart>, AdminError> {
         let topics = self.topics().await?;
         let cluster = self.cluster(None).await?;
         let mut running = Vec::new();
         for known in cluster.nodes.iter().filter(|known| known.is_running) {
-            // The cluster notices the end of a node only after a while, so each one must answer a request.
+            // The cluster detects a failed node only after a while, so each node must answer a request.
             match self.replicas(known.node, u64::MAX).await {
                 Err(AdminError::Connect(_) | AdminError::OutcomeUnknown) => {}
                 _ => running.push(known.node),
@@ -194,7 +195,7 @@ impl Admin {
     }
 
     /// The version of the broker that this client is connected to, such as `0.2.0`.
-    /// [`upgrade`](Admin::upgrade) has those of all brokers of a cluster. Cancel safe.
+    /// [`upgrade`](Admin::upgrade) returns the versions of all brokers of a cluster. Cancel safe.
     pub async fn broker_version(&self) -> Result<String, AdminError> {
         requests::broker_version(&self.commands).await
     }
@@ -226,7 +227,7 @@ impl Admin {
     /// Sets the next offsets of a consumer group without members, by topic and partition.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn set_group_offsets(
         &self,
         name: &str,
@@ -241,7 +242,7 @@ impl Admin {
     /// Deletes a consumer group without members, and its offsets.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn delete_group(&self, name: &str) -> Result<(), AdminError> {
         requests::ask_group(&self.commands, name, GroupAction::Delete).await.map(drop)
     }
@@ -255,8 +256,8 @@ impl Admin {
         self.offsets_within(topic, partition, at, NEXT_LEADER_WITHIN).await
     }
 
-    /// Like [`offsets`](Admin::offsets), but with another limit than ten seconds for a partition without a
-    /// leader. This waits for `patience`.
+    /// Like [`offsets`](Admin::offsets), but waits for `patience` instead of ten seconds if the partition has
+    /// no leader.
     ///
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
@@ -297,7 +298,7 @@ impl CreateTopicBuilder {
     /// Creates the topic. When this returns, the topic is on stable storage.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn send(self) -> Result<TopicInfo, AdminError> {
         let Self { commands, name, partitions, config } = self;
         requests::create_topic(&commands, CreateTopic { name, partitions, config }).await

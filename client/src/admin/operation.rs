@@ -14,7 +14,7 @@ use crate::error::AdminError;
 use crate::platform::boxed_lazily;
 use crate::session::Reply;
 
-/// The reply has this among the settings.
+/// The key in the reply's settings that shows that the last balance was cancelled.
 const BALANCE_CANCELLED: &str = "balance.cancelled";
 
 /// How a cluster is set up, and what it is changing.
@@ -27,13 +27,13 @@ pub struct ClusterOperation {
     pub racks: BTreeMap<u32, String>,
     /// The machines of the nodes that name one.
     pub machines: BTreeMap<u32, String>,
-    /// The partitions whose replicas share a machine or a rack, although they need not.
+    /// The number of partitions whose replicas share a machine or a rack, although they need not.
     pub crowded: u32,
     /// Whether the cluster balances itself.
     pub is_balancing: bool,
     /// Whether an operator has cancelled the last balance.
     pub is_balance_cancelled: bool,
-    /// The nodes that it empties, each with the reason why it cannot go on, if there is one.
+    /// The nodes that are being decommissioned, each with the reason why that is blocked, if it is.
     pub leaving: BTreeMap<u32, Option<String>>,
     /// The moves of the topics that the user may describe.
     pub moves: Vec<PartitionMove>,
@@ -49,13 +49,13 @@ pub struct PartitionMove {
     pub topic_id: u64,
     /// The partition's number in the topic.
     pub partition: u32,
-    /// The node that leads it.
+    /// The node that leads the partition.
     pub leader: Option<u32>,
     /// The nodes that get a replica.
     pub adding: Vec<u32>,
-    /// The nodes that lose theirs in the end.
+    /// The nodes that lose their replica when the move is complete.
     pub removing: Vec<u32>,
-    /// For people: why the move cannot go on.
+    /// A message for the operator that explains why the move is blocked.
     pub obstacle: Option<String>,
 }
 
@@ -133,7 +133,7 @@ impl Admin {
     /// A refusal that names the wrong key or value, or the feature level that the cluster needs.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn alter_cluster(
         &self,
         changes: impl IntoIterator<Item = (String, Option<String>)>,
@@ -152,26 +152,26 @@ impl Admin {
         Ok(moves_of(self.operate(Operate::PlanBalance).await?.moves))
     }
 
-    /// Drains a node, and begins to move each of its replicas to the node `by`. The cluster goes on with that
-    /// while the node is in [`ClusterOperation::leaving`].
+    /// Drains a node, and begins to move each of its replicas to the node `by`. The cluster continues the
+    /// moves while the node is in [`ClusterOperation::leaving`].
     ///
     /// # Errors
     /// A refusal if `by` cannot take replicas, or has one of the same partitions.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn replace_node(&self, node: u32, by: u32) -> Result<(), AdminError> {
         self.operate(Operate::Replace { node, by }).await.map(drop)
     }
 
-    /// Ends the emptying and the balancing of nodes, and leaves each moving partition on the nodes that it
-    /// had. Drained nodes stay drained.
+    /// Cancels the decommissioning and the balancing of nodes, and leaves each moving partition on the nodes
+    /// that it had. Drained nodes stay drained.
     ///
     /// # Errors
     /// A refusal if the user may not change the cluster, or a partition cannot stay on those nodes.
     ///
     /// # Cancel safety
-    /// If it is dropped, some moves may go on.
+    /// If the future is dropped, some moves may continue.
     pub async fn cancel_moves(&self) -> Result<(), AdminError> {
         self.operate(Operate::CancelMoves).await.map(drop)
     }

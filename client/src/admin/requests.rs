@@ -169,7 +169,8 @@ pub(super) async fn replicas(
     commands.call(work).await
 }
 
-/// The names and the states of all groups. If a node has failed, this waits until others have its groups.
+/// The names and the states of all groups. If a node has failed, this waits until other nodes coordinate its
+/// groups.
 #[boxed_lazily(Send + Sync)]
 pub(super) async fn groups(commands: &CommandSender) -> Result<Vec<(String, String)>, AdminError> {
     let work = |pool: Arc<Pool>| async move {
@@ -213,7 +214,7 @@ pub(super) async fn group(commands: &CommandSender, name: &str) -> Result<GroupI
     Ok(GroupInfo { state, assignor, members, offsets })
 }
 
-/// Asks the broker that has a group.
+/// Sends a request to the coordinator of a group.
 #[boxed_lazily(Send + Sync)]
 pub(super) async fn ask_group(
     commands: &CommandSender,

@@ -1,12 +1,13 @@
-//! Which nodes may stop now, and in which order to restart them. The client works that out itself, from
-//! answers that brokers of all versions give: it is needed most while some of them are not upgraded yet.
+//! Which nodes may stop now, and in which order to restart them. The client computes this plan itself, from
+//! replies that brokers of all versions give, because the plan is needed most while some brokers are not
+//! upgraded yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::{ClusterInfo, ClusterNode, PartitionReplicas};
 use crate::platform::cold::ColdCollect;
 
-/// A node of a cluster, and what needs it now.
+/// A node of a cluster, and what depends on it now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeRestart {
@@ -16,9 +17,9 @@ pub struct NodeRestart {
     pub leads_quorum: bool,
     /// Whether the metadata quorum has no leader, or needs this node until other voters run.
     pub quorum_needs: bool,
-    /// The partitions that would take no records without it, until other replicas are in sync.
+    /// The partitions that would accept no records without this node, until other replicas are in sync.
     pub needed_by: Vec<(String, u32)>,
-    /// How many partitions take no records without the node, because they have too few replicas.
+    /// How many partitions accept no records without the node, because they have too few replicas.
     pub alone: u32,
     /// How many of the node's replicas belong to topics that the user may not describe. It is not known
     /// whether those topics need the node.
@@ -26,7 +27,8 @@ pub struct NodeRestart {
 }
 
 impl NodeRestart {
-    /// Whether the node can stop, and everything goes on that ever goes on without it.
+    /// Whether the node can stop now without making the quorum or a partition unavailable. Partitions that
+    /// always need the node (`alone`) do not count.
     pub fn may_stop(&self) -> bool {
         !self.quorum_needs && self.needed_by.is_empty() && self.hidden == 0
     }
@@ -55,7 +57,7 @@ impl Minimum<'_> {
     }
 }
 
-/// Nodes that are to stop together, and what needs them.
+/// Nodes that are to stop together, and what depends on them.
 pub(crate) struct Stop {
     pub nodes: Vec<u32>,
     pub needs: NodeRestart,
@@ -66,7 +68,7 @@ impl Stop {
     pub fn new(nodes: Vec<u32>, cluster: &ClusterInfo, running: &[u32]) -> Stop {
         let ClusterInfo { controller, voters, .. } = cluster;
         let others = voters.iter().filter(|voter| !nodes.contains(voter));
-        // If the others are no majority even when all of them run, there is nothing more to wait for.
+        // If the other voters are too few for a majority, it is enough that all of them run.
         let least = (voters.len() / 2 + 1).min(others.clone().count());
         let is_voter = voters.iter().any(|voter| nodes.contains(voter));
         let needs = NodeRestart {
@@ -107,8 +109,8 @@ impl Stop {
 pub(crate) struct Unseen(Vec<ClusterNode>);
 
 impl Unseen {
-    /// All replicas. Topics come and go while the client looks at them, so only those count that the cluster
-    /// has named before and after that.
+    /// Starts with all replicas as unseen. Topics are created and deleted while the client lists them, so
+    /// each node gets the lower one of its counts in `before` and `after`.
     pub fn all(before: &ClusterInfo, after: &ClusterInfo) -> Unseen {
         let fewer = |node: &ClusterNode| {
             let earlier = before.nodes.iter().find(|earlier| earlier.node == node.node);
@@ -117,7 +119,7 @@ impl Unseen {
         Unseen(after.nodes.iter().map(fewer).collect())
     }
 
-    /// The client has seen this partition.
+    /// Subtracts the replicas of a partition that the client has seen.
     pub fn see(&mut self, partition: &PartitionReplicas) {
         for node in self.0.iter_mut().filter(|node| partition.replicas.contains(&node.node)) {
             node.replicas = node.replicas.saturating_sub(1);

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use ringlog_protocol::messages::{self, UpgradeReply};
 
-/// What to do about the feature level of a cluster. The level says what the nodes may write, so it rises only
-/// after all of them were upgraded.
+/// What to do about the feature level of a cluster. The feature level decides what the nodes may write, so it
+/// rises only after all of them were upgraded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum UpgradeAction {
-    /// Only describe it.
+    /// Only describe the feature level.
     Describe,
-    /// Raise it now. Then no node can go back to the earlier release.
+    /// Raise the feature level now. Then no node can go back to the earlier release.
     Now,
-    /// Do not raise it.
+    /// Do not raise the feature level.
     Hold,
-    /// Raise it an hour after the last node was upgraded. This is the default.
+    /// Raise the feature level an hour after the last node was upgraded. This is the default.
     Allow,
 }
 
@@ -25,11 +25,11 @@ pub enum UpgradeAction {
 pub struct UpgradeInfo {
     /// The feature level of the cluster.
     pub level: u8,
-    /// Whether the level is held.
+    /// Whether an operator has stopped the feature level from rising.
     pub is_held: bool,
-    /// When the level rises; `None` if something holds it back.
+    /// The time until the feature level rises; `None` if something prevents that.
     pub rises_in: Option<Duration>,
-    /// What holds the level back, and what to do.
+    /// What prevents the feature level from rising, and what to do.
     pub obstacle: Option<String>,
     /// All nodes.
     pub nodes: Vec<NodeRelease>,
@@ -41,7 +41,7 @@ pub struct UpgradeInfo {
 pub struct NodeRelease {
     /// The node's number.
     pub node: u32,
-    /// The version of its software, if it is known.
+    /// The version of the node's software, if it is known.
     pub software: Option<String>,
     /// The newest feature level that the node knows, if that is known.
     pub newest_level: Option<u8>,

@@ -49,14 +49,13 @@ pub enum ConsumerEvent {
         /// The offset of its next record.
         offset: i64,
     },
-    /// The member has got these partitions, in addition to its others. This comes before their first
-    /// record, unless `next` was used, so it is the time to load their state, or to seek, pause or split
-    /// them.
+    /// The member has got these partitions, in addition to its others. This comes before their first record,
+    /// unless `next` was used. Use this event to load their state, or to seek, pause or split them.
     Assigned(Vec<TopicPartition>),
     /// The member must give these partitions to others, and returns no more of their records. It keeps them
-    /// until it is asked for the next event, so this is the time to finish their records and to commit.
+    /// until it is asked for the next event, so finish their records and commit now.
     Revoked(Vec<TopicPartition>),
-    /// Others have these partitions already, because the group has not heard this member in time. Their
-    /// offsets cannot be committed, and the others begin at the last commit.
+    /// Other members already have these partitions, because the group got no heartbeat from this member in
+    /// time. Their offsets cannot be committed, and the other members begin at the last commit.
     Lost(Vec<TopicPartition>),
 }

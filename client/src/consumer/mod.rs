@@ -120,7 +120,7 @@ impl ConsumerBuilder {
         self
     }
 
-    /// Lets [`Consumer::next_event`] say when it has reached the [end](ConsumerEvent::End) of a partition.
+    /// Lets [`Consumer::next_event`] report when it has reached the [end](ConsumerEvent::End) of a partition.
     pub fn end_events(mut self) -> Self {
         self.plan.reading.end_events = true;
         self
@@ -206,21 +206,21 @@ impl Consumer {
         self.reader.change(&self.topic, partition, |queues, id| queues.set_paused(id, true))
     }
 
-    /// Goes on where a partition was paused.
+    /// Resumes a paused partition at the position where it was paused.
     pub fn resume(&mut self, partition: u32) -> Result<(), PartitionError> {
         self.reader.change(&self.topic, partition, |queues, id| queues.set_paused(id, false))
     }
 
-    /// Goes on at another position of a partition, also if that has ended with an error. A paused partition
-    /// stays paused. Only [`Position::End`] waits for a broker.
+    /// Moves to another position in a partition, also if the partition has ended with an error. A paused
+    /// partition stays paused. Only [`Position::End`] waits for a broker.
     ///
     /// Cancel safe: the position is unchanged.
     pub async fn seek(&mut self, partition: u32, to: Position) -> Result<(), PartitionError> {
         self.reader.seek(&self.topic, partition, to).await
     }
 
-    /// The offset at which the consumer goes on in a partition. `None` if it does not read the partition, or
-    /// no broker has said yet which offset its start means.
+    /// The offset at which the consumer continues in a partition. `None` if it does not read the partition,
+    /// or if no broker has resolved the start position to an offset yet.
     pub fn position(&self, partition: u32) -> Option<i64> {
         self.reader.position(&self.topic, partition)
     }

@@ -1,8 +1,8 @@
 //! Lets the other tasks of a thread run while a consumer has a backlog.
 //!
-//! A future that is always ready never returns to its runtime. A count of records cannot say when it is time,
+//! A future that is always ready never yields to its runtime. A count of records cannot decide when to yield,
 //! because the application may need a microsecond or a second for each. So the clock is read, but only after
-//! as many records as took about half of a slice the last time.
+//! as many records as took about half of a time slice the last time.
 
 use std::task::{Context, Poll, Waker};
 
@@ -16,7 +16,7 @@ pub(crate) struct Pace {
     /// How many calls pass between two readings of the clock, and how many of them are left.
     stride: u32,
     left: u32,
-    /// When the first reading since the task last waited was, and the last one.
+    /// The first and the last reading of the clock since the task last waited.
     read_at: Option<(Instant, Instant)>,
 }
 
@@ -47,7 +47,7 @@ impl Pace {
         self.stride =
             if is_fast { (self.stride * 2).min(MAX_RECORDS_UNTIMED) } else { self.stride.div_ceil(2) };
         self.left = self.stride - 1;
-        // A caller without a waker, such as `now_or_never`, would take this for the end of the backlog.
+        // A caller without a waker, such as `now_or_never`, would take `Pending` for the backlog's end.
         if now - first < YIELD_AFTER || waker.will_wake(noop_waker_ref()) || waker.will_wake(Waker::noop()) {
             self.read_at = Some((first, now));
             return Poll::Ready(());

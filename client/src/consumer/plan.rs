@@ -46,7 +46,7 @@ pub(crate) struct MemberPlan {
     /// Where the member starts in partitions without a committed offset.
     pub from: Position,
     pub reset: OffsetReset,
-    /// The name that it keeps over restarts.
+    /// The instance id, which the member keeps over restarts.
     pub instance: Option<String>,
     pub rebalance_timeout: Option<Duration>,
     pub commit_interval: Duration,
@@ -83,7 +83,7 @@ pub(crate) struct WorkerPlan {
     /// Where a new queue begins.
     pub from: Position,
     pub prefetch: usize,
-    /// 0: as the group's settings say.
+    /// The lock duration. 0 means the duration in the group's settings.
     pub lock_ms: u32,
     pub steering: Option<Steering>,
 }

@@ -187,7 +187,7 @@ impl Reader {
         })
     }
 
-    /// Goes on at another position. The end of the partition is looked up first, so that it is fixed.
+    /// Moves to another position. The end of the partition is looked up first, so that it is fixed.
     #[boxed_lazily(Send + Sync)]
     pub async fn seek(&mut self, topic: &str, partition: u32, to: Position) -> Result<(), PartitionError> {
         self.with(|queues| queues.find(topic, partition))?;
@@ -236,7 +236,7 @@ async fn look_up(
     endpoint.commands.call(work).await.map(|(_, found)| found)
 }
 
-/// Polls a reader without a group until it has something that the caller's type can say.
+/// Polls a reader without a group until it has an item, an error or its end. Other events are skipped.
 #[inline]
 pub(crate) fn poll_item<T>(
     mut poll: impl FnMut() -> Poll<Result<T, Interruption>>,

@@ -1,5 +1,5 @@
-//! Makes the partitions in a member's inbox follow those that its group gives it. All of this goes on whether
-//! or not the application waits for a record.
+//! Keeps the partitions in a member's inbox equal to its assignment. This work runs whether or not the
+//! application waits for a record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(super) async fn give_back(pool: &Arc<Pool>, member: &Membership) {
         let changed = member.inbox.changed.notified();
         let (free, has_others) = member.inbox.with(|queues| queues.free(now()));
         if free.is_empty() {
-            // The wait for marks ends by the clock.
+            // The wait for marks has a time limit, so check again after a second.
             if has_others {
                 let _ = pool.runtime.timeout(Duration::from_secs(1), changed).await;
             } else {
@@ -91,7 +91,7 @@ pub(super) async fn place(pool: &Arc<Pool>, member: &Membership) {
         match committed(pool, member, unplaced.iter().map(|(_, name)| name), Duration::ZERO).await {
             Ok(offsets) => {
                 backoff.reset();
-                // The ends of the partitions were committed when the member joined, so others are new.
+                // The member committed the ends when it joined, so a partition without an offset is new.
                 let is_new = member.plan.from == Position::End;
                 let first = if is_new { Position::Begin } else { member.plan.from };
                 let new = unplaced.iter().filter(|(_, name)| is_new && !offsets.contains_key(name));

@@ -27,10 +27,10 @@ use crate::error::ConnectError;
 use crate::limits;
 use crate::platform::{mailbox, oneshot, process_id};
 
-/// Takes the reply to one command. The receiver may have been dropped.
+/// The sender of the reply to one command. The receiver may have been dropped.
 type ReplyTo<T, E> = oneshot::Sender<Result<T, E>>;
 
-/// Makes a task of the driver. As a closure, it is compiled only into programs that send it.
+/// A closure that creates a task of the driver. A closure is compiled only into the programs that send it.
 pub(crate) struct Command(pub Box<dyn FnOnce(Arc<Engine>) -> BoxFuture<'static, ()> + Send + Sync>);
 
 impl fmt::Debug for Command {
@@ -75,7 +75,7 @@ impl CommandSender {
         self.process == process_id()
     }
 
-    /// False: the driver has ended.
+    /// Sends a command. Returns false if the driver has ended.
     async fn send(&self, command: Command) -> bool {
         if !self.has_driver() {
             return false;
@@ -101,7 +101,7 @@ impl CommandSender {
         answer.unwrap_or_else(|| Err(ConnectError::Closed.into()))
     }
 
-    /// As `request`, for work that needs only the connections. The task goes on if this is dropped.
+    /// As `request`, for work that needs only the connections. The task continues if this future is dropped.
     pub async fn call<T, E, F>(
         &self,
         work: impl FnOnce(Arc<Pool>) -> F + Send + Sync + 'static,
@@ -131,7 +131,7 @@ impl CommandSender {
         self.has_driver() && event_loop.run_at_once(|| self.doorbell.ring(id))
     }
 
-    /// The next `block_on` of this thread probably waits for this client.
+    /// Notes that the next `block_on` of this thread probably waits for this client.
     pub fn remember(&self) {
         self.event_loop.iter().for_each(block_on::remember);
     }

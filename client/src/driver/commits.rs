@@ -19,7 +19,7 @@ use crate::group::membership::{Commit, Membership};
 use crate::limits::{BACKOFF_MAX, NEXT_LEADER_WITHIN};
 use crate::platform::cold::ColdCollect;
 
-/// The turn of a member to commit.
+/// A guard that lets only one commit of a member run at a time.
 struct Turn<'a>(&'a Membership);
 
 impl Turn<'_> {
@@ -56,7 +56,7 @@ pub(crate) async fn commit(
     .await
 }
 
-/// Stores what is processed in the queues that `is_meant`, unless only the application commits.
+/// Commits the processed offsets of the queues that `is_meant` selects, unless commits are manual.
 pub(super) async fn commit_processed(
     pool: &Arc<Pool>,
     member: &Membership,
@@ -75,7 +75,7 @@ pub(super) async fn commit_processed(
     .await
 }
 
-/// Commits in the background until the member leaves. The next commit has the offsets of one that fails.
+/// Commits in the background until the member leaves. If a commit fails, the next one includes its offsets.
 pub(super) async fn commit_regularly(pool: &Arc<Pool>, member: &Membership) {
     let mut is_failing = false;
     loop {
@@ -108,7 +108,8 @@ pub(super) async fn committed(
     Ok(offsets.into_iter().map(by_name).collect_cold())
 }
 
-/// A broker that hangs would take longer than `patience`. The last try gets the time to say why it fails.
+/// Limits the time of `work`, because a broker that hangs would take longer than `patience`. The extra time
+/// lets the last attempt return its own error.
 async fn within<T>(
     pool: &Pool,
     patience: Duration,
@@ -133,7 +134,7 @@ async fn store(
         let request = request_for(member, &snapshot.offsets, transaction.as_ref());
         match ask_group(pool, &request, patience, is_wanted).await {
             Ok(_) => break,
-            // The member has another epoch since, or is lost. The next heartbeat finds out.
+            // The member has a new epoch, or was removed. A heartbeat shows which.
             Err(AdminError::Refused(refusal)) if refusal.code == ErrorCode::UnknownMember => {
                 member.beat_now().await;
             }

@@ -11,7 +11,7 @@ use crate::statistics::Counters;
 pub(crate) struct DriverConfig {
     pub addresses: Vec<Arc<str>>,
     pub client_id: String,
-    /// Empty: consumers read at the leaders.
+    /// The client's rack. If it is empty, consumers read from the leaders.
     pub rack: String,
     pub connect_timeout: Duration,
     pub request_timeout: Duration,

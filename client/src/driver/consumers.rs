@@ -28,7 +28,7 @@ pub(super) struct ConsumerEntry {
 }
 
 impl ConsumerEntry {
-    /// Reads added partitions from their beginning: the consumer was there before their first record.
+    /// Reads added partitions from their beginning: the consumer existed before their first record.
     pub fn read_more(&mut self, pool: &Arc<Pool>, topic: &TopicMetadata) {
         let Some(next) = self.next.as_mut().filter(|next| next.topic_id == topic.id) else { return };
         while (next.name.partition as usize) < topic.partitions.len()

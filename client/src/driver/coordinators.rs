@@ -1,4 +1,4 @@
-//! Asks the brokers that have consumer groups and transactional ids.
+//! Sends requests to the coordinators of consumer groups and transactional ids.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::session::Reply;
 /// not arrive after a later one.
 pub(crate) type IsWanted<'a> = dyn Fn() -> bool + Sync + 'a;
 
-/// Asks the broker that has a consumer group.
+/// Sends a request to the coordinator of a consumer group.
 pub(crate) async fn ask_group(
     pool: &Arc<Pool>,
     request: &MemberRequest,
@@ -32,7 +32,7 @@ pub(crate) async fn ask_group(
     }
 }
 
-/// Asks the broker that has a transactional id.
+/// Sends a request to the coordinator of a transactional id.
 pub(crate) async fn transact(
     pool: &Arc<Pool>,
     request: &TransactionRequest,
@@ -47,8 +47,8 @@ pub(crate) async fn transact(
     }
 }
 
-/// Asks the broker that has the log for a name. If it has failed, this waits for the next one. Such requests
-/// may be repeated.
+/// Sends a request to the coordinator of `name`. If that broker has failed, this waits for the next
+/// coordinator. The request must be safe to repeat.
 async fn ask<F: Future<Output = Result<Reply, RequestError>>>(
     pool: &Arc<Pool>,
     (log, name): (&str, &str),
@@ -82,7 +82,7 @@ async fn coordinator(pool: &Arc<Pool>, log: &str, name: &str) -> Result<Arc<Conn
     let topic = Arc::from(log);
     match pool.topic(&topic).await {
         Ok(known) => Ok(pool.route(&topic, partition_of(name, known.partitions.len() as u32)).await?.1),
-        // Every broker can create it.
+        // Any broker can create the internal topic.
         Err(AdminError::UnknownTopic { .. }) => pool.current().await,
         Err(error) => Err(error),
     }

@@ -1,8 +1,8 @@
 //! Finds a node that has the newest state of its cluster.
 //!
 //! A node that is cut off from the others, or whose disk hangs, still answers. But it knows nothing of later
-//! topics, and cannot make a change. Such a node names no leader of the metadata quorum, or says of itself
-//! that it does not run.
+//! topics, and cannot make a change. Such a node names no leader of the metadata quorum, or reports itself as
+//! not running.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -22,7 +22,7 @@ struct State {
 }
 
 impl Doorbell {
-    /// False: the driver has ended.
+    /// Asks the driver to check an endpoint. Returns false if the driver has ended.
     pub fn ring(&self, id: EndpointId) -> bool {
         let mut state = self.lock();
         if state.removed {

@@ -37,7 +37,7 @@ pub(crate) struct Engine {
     pub(super) endpoints: Lock<BTreeMap<EndpointId, EndpointEntry>>,
     last_endpoint: AtomicU64,
     doorbell: Arc<Doorbell>,
-    /// Empty between calls; kept for its memory.
+    /// A buffer for the changed partitions. It is empty between calls, and kept to reuse its memory.
     dirty: Lock<Vec<u32>>,
     /// Notified when an endpoint is removed.
     removed: Notify,
@@ -55,7 +55,7 @@ pub(super) enum EndpointEntry {
 pub(super) struct ProducerEntry {
     pub shared: Arc<Accumulator>,
     bell: Bell,
-    /// By partition; each is created when it is first needed.
+    /// The sender of each partition. Each is created when it is first needed.
     pub senders: Vec<Option<(Arc<PartitionSender>, Task)>>,
     retiring: bool,
     /// The largest batch of any topic.
@@ -92,7 +92,7 @@ impl Engine {
         self.pool.close();
     }
 
-    /// Asks the broker that has a transactional id.
+    /// Sends a request to the coordinator of a transactional id.
     pub async fn transact(
         &self,
         ask: &TransactionRequest,
@@ -108,7 +108,8 @@ impl Engine {
         }
     }
 
-    /// A producer with a `name` keeps it over restarts.
+    /// Opens a producer. With a `name`, it continues the sequence numbers of the last producer with that
+    /// name.
     pub async fn open_producer(
         &self,
         topic: Arc<str>,
@@ -119,8 +120,8 @@ impl Engine {
             let key = format!("{topic}/{name}");
             settings.identity = self.takeovers.in_turn(key, named::begin(&self.pool, &topic, name)).await?;
         }
-        // Each transaction builds its producers when it sends, which waits for a broker like its commit.
-        // A producer for many topics does so too, for as long as its record may take.
+        // A transaction opens its producers in `send`, so it waits for a broker as long as a commit does. A
+        // `MultiProducer` opens them in `send` too, and waits for the delivery time-out.
         let limit = settings
             .budget
             .as_ref()

@@ -1,4 +1,4 @@
-//! Commits where a group starts that reads from the end.
+//! Commits the start offsets of a group that reads from the end.
 //!
 //! Invariant: such a member has committed an offset for each partition of its topics before the application
 //! gets it. So that start holds for whichever member reads the partition, and after a rewind. Tested by
@@ -31,7 +31,7 @@ pub(super) async fn commit_ends(
     member: &Membership,
     topics: &[TopicMetadata],
 ) -> Result<(), AdminError> {
-    // The newest comes first. If this is interrupted, the topics that are left must not look like later ones.
+    // Newest topic first: after an interruption, the remaining topics must not look newer than the group.
     let mut topics = Vec::from_iter(topics);
     topics.sort_cold_by_key(|topic| Reverse(topic.id));
     let mut found = Vec::new();
@@ -58,7 +58,8 @@ pub(super) async fn commit_ends(
     Ok(())
 }
 
-/// A new group is meant to skip records. One that had members before may have waited for them.
+/// Logs the skipped records. Skipping is expected in a new group, but is worth a warning in a group that had
+/// members before.
 fn log_skipped(member: &Membership, topic: &str, skipped: i64) {
     let (group, (_, epoch)) = (&member.plan.group, member.id());
     match skipped {
@@ -75,7 +76,8 @@ fn log_skipped(member: &Membership, topic: &str, skipped: i64) {
     }
 }
 
-/// The member goes on, but its group has no offsets yet that bind the next member.
+/// Warns that the start offsets were not committed. The member continues, but the next member may start at
+/// other offsets.
 pub(super) fn warn_of_no_start(member: &Membership, error: &dyn std::fmt::Display) {
     let group = &member.plan.group;
     tracing::warn!(group, %error, "the start of the group is not committed, so a member that joins before the first commit may skip records");
@@ -153,7 +155,7 @@ async fn commit_first(
             Err(error) if error.has_code(ErrorCode::UnknownMember) && now() < until => {
                 member.beat_now().await
             }
-            // The member cannot read the topic either, and says so then.
+            // The member cannot read the topic either, and reports the error when it tries.
             Err(error) if error.has_code(ErrorCode::NOT_AUTHORIZED) => {
                 warn_of_no_start(member, &error);
                 return Ok(());

@@ -19,7 +19,7 @@ use crate::producer::topic_rules::BatchLimits;
 const LARGE_TOPIC: usize = 100;
 
 impl Engine {
-    /// Looks for added partitions forever.
+    /// Checks for added partitions, in an endless loop.
     pub(super) async fn watch_topics(self: Arc<Self>) {
         for round in 1_u64.. {
             self.runtime.sleep(TOPICS_CHECKED_EVERY).await;
@@ -33,7 +33,7 @@ impl Engine {
             let has_grown = |topic: &TopicMetadata| known.get(&topic.name) < Some(&topic.partitions.len());
             let grown: Vec<String> = found.into_iter().filter(has_grown).map(|topic| topic.name).collect();
             if !grown.is_empty() {
-                // After this time, every node of a cluster knows them.
+                // After this time, every node of a cluster knows the new partitions.
                 self.runtime.sleep(TOPIC_KNOWN_WITHIN).await;
                 self.pool.refresh(grown).await.unwrap_or_default().iter().for_each(|topic| self.grow(topic));
             }

@@ -73,7 +73,7 @@ async fn work(pool: Arc<Pool>, member: Arc<Membership>) {
             changed.await;
         }
     };
-    // The end comes first, so that no partition is added to a closed inbox.
+    // `ended` is polled first, so that no partition is added to a closed inbox.
     select(ended.boxed(), join(assigning, commit_regularly(pool, member)).boxed()).await;
 }
 

@@ -31,7 +31,7 @@ const LAST_RECORDS: [i64; 3] = [1 << 6, 1 << 12, 1 << 18];
 /// any more.
 type Places = BTreeMap<i32, Option<(i16, i64)>>;
 
-/// Lets a producer go on in all partitions of a topic.
+/// Resumes a named producer in all partitions of a topic.
 pub(crate) async fn begin(
     pool: &Arc<Pool>,
     topic: &Arc<str>,
@@ -49,7 +49,7 @@ pub(crate) async fn begin(
     Ok(Identity::Named(name, starts.into()))
 }
 
-/// Finds records. They are not before `after`.
+/// Finds out whether these records were written. None of them is before the offset `after`.
 pub(crate) async fn resolve(
     pool: &Arc<Pool>,
     source: &Source,
@@ -157,7 +157,7 @@ async fn last_written_now(
     Ok(records.split_off(records.len() - in_a_row))
 }
 
-/// The last batch of a producer between two offsets, if the next one has this stamp.
+/// The last batch of a producer between two offsets, if its next batch has the stamp `next`.
 async fn last_between(
     connection: &Connection,
     handle: u32,

@@ -28,7 +28,7 @@ pub(super) struct Reading {
 }
 
 impl Reading {
-    /// Opens a partition. A broker of an earlier release knows no racks.
+    /// Opens a partition. A broker of an earlier release does not support racks.
     pub async fn open(seat: Seat, rack: &str, topic: &str, partition: u32) -> Result<Reading, RequestError> {
         let connection = seat.connection();
         if rack.is_empty() || connection.welcome().version < SITES_VERSION {
@@ -84,7 +84,7 @@ impl Pool {
         self.runtime.timeout(FOLLOWER_READY_WITHIN, opened).await.ok()??
     }
 
-    /// Ends when a consumer should not read over this connection any more.
+    /// Returns when the follower stops answering, or when the leader names another replica to read from.
     pub(super) async fn until_misplaced(
         self: &Arc<Self>,
         used: &Connection,

@@ -8,14 +8,14 @@ use super::pool::Pool;
 use crate::error::{AdminError, ErrorCode};
 use crate::platform::{Instant, now};
 
-/// The time in which a partition gets its next leader.
+/// A deadline for the wait until a partition has its next leader.
 pub(crate) struct NextLeader {
     until: Instant,
     backoff: Backoff,
 }
 
 impl NextLeader {
-    /// The time begins now.
+    /// Starts a wait that ends after `patience`.
     pub fn within(patience: Duration) -> NextLeader {
         NextLeader { until: now() + patience, backoff: Backoff::default() }
     }

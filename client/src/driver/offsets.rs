@@ -92,7 +92,8 @@ async fn look_up(
     Ok((opened, found?))
 }
 
-/// The end for a reader of committed records. Only a subscription names it.
+/// The last stable offset, which is the end for a reader of committed records. Only the reply to a
+/// subscription has it.
 async fn stable_end(connection: &Connection, handle: u32) -> Result<ListOffsetsReply, RequestError> {
     struct WithoutCredit;
     impl BatchReceiver for WithoutCredit {
@@ -109,7 +110,7 @@ async fn stable_end(connection: &Connection, handle: u32) -> Result<ListOffsetsR
             Ok(ListOffsetsReply { offset: end.offset.min(stable.next_offset), ..end })
         }
         Ok(other) => Err(unexpected_reply(&other)),
-        // The reader learns of that from its own subscription.
+        // The reader gets this error from its own subscription.
         Err(RequestError::Refused(refusal)) if refusal.code == ErrorCode::NOT_AUTHORIZED => Ok(end),
         Err(error) => Err(error),
     }

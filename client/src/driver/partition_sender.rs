@@ -58,13 +58,13 @@ pub(crate) struct PartitionSender {
 struct State {
     window: Window<EncodedBatch>,
     numbering: Numbering,
-    /// The handle is not known any more.
+    /// The partition must be opened again, because its handle may be invalid.
     reopen: bool,
     /// Another node can lead the partition if the storage of this one fails.
     is_cluster: bool,
     not_before: Option<Instant>,
     backoff: Backoff,
-    /// The next leader was looked up without a pause since the last acknowledgement.
+    /// Since the last acknowledgement, the sender has already looked up a new leader once without a back-off.
     has_followed: bool,
     /// A batch failed and the producer has `stop_on_failure`: nothing more is sent.
     stopped: bool,
@@ -87,7 +87,7 @@ enum Size {
     NotRefused,
     /// The broker has refused the batch for its size, so it is split before it is sent again.
     TooLarge,
-    /// The batch could not be split, so the next such refusal ends it.
+    /// The batch could not be split, so it fails if it is refused for its size again.
     Final,
 }
 
@@ -299,7 +299,7 @@ impl PartitionSender {
                 let mut state = self.state.lock();
                 state.open = None;
                 state.window.collect_resends();
-                // The pause was for that broker.
+                // The back-off applied only to the lost connection.
                 state.not_before = None;
                 drop(state);
                 // The broker may have stopped, and another node may lead the partition.
@@ -366,8 +366,8 @@ impl PartitionSender {
             let mut state = self.state.lock();
             if state.window.collect_resends() {
                 reached("batch sent again");
-                // The next leader can have it at once. `serve` decides about a pause then.
-                // A pause does not help a batch that is too large.
+                // The next leader can get the batch at once; `serve` decides about a back-off then. A
+                // back-off does not help a batch that is too large.
                 if !state.reopen
                     && state.window.first_resend().is_none_or(|first| first.size != Size::TooLarge)
                 {
@@ -479,7 +479,7 @@ impl PartitionSender {
         None
     }
 
-    /// Puts the parts of a batch in its place. Later batches are as small, until the topic's limit is known.
+    /// Replaces a batch by its parts. Later batches are as small, until the topic's limit is known.
     #[cold]
     fn split(&self, EncodedBatch { batch, bytes, .. }: EncodedBatch, in_doubt: bool) {
         reached(if in_doubt { "batch split in doubt" } else { "batch split" });
@@ -513,7 +513,7 @@ impl PartitionSender {
                 self.complete(*batch.batch, Err(unless_in_doubt(in_doubt, timed_out())));
             }
         }
-        // A batch that is too late does not wait for its linger time.
+        // A batch that has timed out does not wait for its linger time.
         let all_linger_is_over = now + self.owner.settings.linger;
         while self.owner.oldest(self.partition).is_some_and(late) {
             let Take::Batch(batch) = self.owner.take(self.partition, all_linger_is_over) else { return };
@@ -538,8 +538,8 @@ impl PartitionSender {
         }
     }
 
-    /// Whether batches have numbers. Without acks they have none: the client would not learn that a batch is
-    /// missing, and the broker would refuse all batches after it.
+    /// Whether batches have sequence numbers. Without acks they have none: the client would not learn that a
+    /// batch is missing, and the broker would refuse all batches after it.
     fn is_numbered(&self) -> bool {
         self.owner.settings.ack != Ack::None
     }
@@ -577,7 +577,7 @@ impl State {
                         Answer::Refused(refusal)
                     }
                     ErrorCode::DuplicateSequence => Answer::Accepted(NO_OFFSET),
-                    // The next leader may have the batch. It recognises a batch with a number.
+                    // The next leader may have the batch. It recognises a duplicate by its sequence number.
                     ErrorCode::LeadershipLost if is_numbered => Answer::Lost,
                     ErrorCode::StorageFailed if is_numbered && self.is_cluster => Answer::Lost,
                     ErrorCode::BatchTooLarge if is_numbered => {
@@ -609,8 +609,8 @@ impl State {
         self.window.answer(flight, answer, completed);
     }
 
-    /// After a gap, gives the waiting batches new numbers, if that is possible now. If the numbers must stay,
-    /// nothing more is sent.
+    /// After a gap, gives the waiting batches new sequence numbers, if that is possible now. A named or
+    /// transactional producer must keep its numbers, so it stops instead.
     fn close_gap(&mut self, is_new: bool) {
         let Some(waiting) = self.window.take_gap() else { return };
         if !is_new {

@@ -343,7 +343,7 @@ impl Pool {
         }
     }
 
-    /// The reason why a partition is missing that was open before: a topic that was deleted and created again
+    /// Finds out why a partition that was open before is missing: a topic that was deleted and created again
     /// may have fewer partitions.
     pub async fn explain_missing(
         self: &Arc<Self>,
@@ -470,7 +470,7 @@ fn joined(errors: Vec<ConnectError>) -> ConnectError {
             let reason = if old == reason { reason } else { format!("{old}; {reason}").into() };
             ConnectError::NoBroker { address: format!("{first}, {second}").into(), reason }
         }
-        // A broker that has answered says more than one that is away.
+        // A refusal of credentials or certificates explains more than a missing broker.
         (
             error,
             ConnectError::NoBroker { .. } | ConnectError::NoAnswer { .. } | ConnectError::OtherNode { .. },
@@ -486,7 +486,7 @@ async fn resolve(name: &Arc<str>) -> Result<Vec<SocketAddr>, ConnectError> {
     if let Ok(address) = name.parse() {
         return Ok(vec![address]);
     }
-    // No host has these letters, and the resolver's own message would name no cause.
+    // No host name has a slash, and the resolver's own message would not explain that.
     if name.contains('/') {
         let reason = "it has letters that no host has".into();
         return Err(ConnectError::BadAddress { address: Arc::clone(name), reason });

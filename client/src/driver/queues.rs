@@ -46,7 +46,7 @@ pub(crate) async fn ask(pool: &Arc<Pool>, request: &QueueRequest) -> Result<Queu
     }
 }
 
-/// Lets a topic take scheduled records.
+/// Enables scheduled records for a topic.
 pub(super) async fn add_schedule(pool: &Arc<Pool>, topic: &str) -> Result<(), AdminError> {
     let action = QueueAction::Schedule { topic: topic.to_owned() };
     ask(pool, &QueueRequest { group: String::new(), action }).await.map(drop)
@@ -130,7 +130,7 @@ impl Source {
         }
     }
 
-    /// Opens the partition, and works there until that ends.
+    /// Opens the partition, and receives its jobs until the link ends.
     async fn link(&self, partition: u32, backoff: &mut Backoff) -> Result<(), AdminError> {
         let (topic, worker) = (&self.plan.topic, &self.worker);
         let (_, seat) = self.pool.seat(topic, partition).await?;
@@ -192,7 +192,7 @@ impl Source {
         ended
     }
 
-    /// Keeps the locks of a link until it ends, or the worker is finished.
+    /// Extends the job locks of a link until it ends, or the worker is finished.
     async fn keep(&self, link: &Arc<Link>, receiver: &Receiver) -> Result<(), RequestError> {
         loop {
             let (changed, ending) = (pin!(receiver.changed.notified()), pin!(self.worker.ending.notified()));
@@ -210,7 +210,7 @@ impl Source {
 }
 
 impl Receiver {
-    /// Each with the leader epoch of its batch.
+    /// Unpacks the records of a push, each with the leader epoch of its batch.
     fn records(&self, jobs: &Jobs, payload: &Bytes) -> Result<Vec<(ConsumedRecord, i32)>, ConsumeError> {
         let (mut records, wanted) = (Vec::new(), jobs.ranges.first().map_or(0, |range| range.first));
         for batch in split_batches(payload) {

@@ -1,4 +1,4 @@
-//! Tries several things, each a little later than the one before it.
+//! Runs several attempts concurrently, each starting a little later than the one before it.
 
 use std::future::Future;
 use std::time::Duration;

@@ -15,7 +15,7 @@ impl<T> Default for Shared<T> {
 }
 
 impl<T: Clone> Shared<T> {
-    /// Gives all who wait the result.
+    /// Passes the result to all waiting tasks.
     pub fn complete(&self, result: T) {
         *self.result.lock() = Some(result);
         self.done.notify_all();

@@ -1,9 +1,10 @@
-//! Leaves a broker that does not answer any more: its process hangs, or its machine is gone without a word.
+//! Disconnects from a broker that does not answer any more: its process hangs, or its machine has failed
+//! without closing the connection.
 //!
 //! A connection alone does not show that, so the client asks the other brokers. If one of them names a later
-//! leader for a partition that the connection is used for, the connection ends, and its users go on there. It
-//! also ends if the broker answers at another address: its machine was lost, and another one runs it.
-//! Otherwise the broker may only be slow, and the client waits for as long as its time-outs allow.
+//! leader for a partition that the connection is used for, the connection ends, and its users move to that
+//! leader. It also ends if the broker answers at another address: its machine was lost, and another one runs
+//! it. Otherwise the broker may only be slow, and the client waits for as long as its time-outs allow.
 
 use std::sync::Arc;
 
@@ -35,7 +36,7 @@ impl Pool {
     /// Whether the node of a silent connection answers at another address. At the same one, it may only be
     /// slow, and the requests would have to be sent again.
     async fn has_moved(&self, connection: &Connection) -> bool {
-        // The last address may be that of the lost machine, so the others are not tried much later.
+        // The last address may be that of the lost machine, so the other addresses are tried soon.
         let connecting = self.connect_to_shard(connection.shard(), NEXT_BROKER_AFTER / 10);
         let Ok(Ok(new)) = self.runtime.timeout(NEXT_BROKER_AFTER, connecting).await else { return false };
         new.end(End::Unwanted);

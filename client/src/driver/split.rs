@@ -15,8 +15,8 @@ use ringlog_protocol::batch::{
 };
 use ringlog_protocol::codec::{compress, decompress};
 
-/// The parts of an encoded batch, with the numbers of their records. Before compression, each has one
-/// record, or at most the bytes that `part_bytes` returns for those of the whole. `None` if a codec fails.
+/// Splits an encoded batch, and returns each part with its record count. `part_bytes` gets the uncompressed
+/// size of the batch, and returns the limit for a part with several records. `None` if a codec fails.
 pub(super) fn split(batch: &[u8], part_bytes: impl FnOnce(usize) -> usize) -> Option<Vec<(u32, Bytes)>> {
     let header = BatchHeader::parse(batch).ok()?;
     let codec = header.compression()?;

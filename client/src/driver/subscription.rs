@@ -58,8 +58,8 @@ struct Subscription {
 
 struct State {
     next: Position,
-    /// Pushes that came before the reply with the first offset was read. That can be inside of their first
-    /// batch.
+    /// Pushes that arrived before the reply with the start offset was read. They must wait, because that
+    /// offset can be inside their first batch.
     early: Vec<(Bytes, i64)>,
     /// The last batch received.
     last: Option<BatchHeader>,
@@ -71,7 +71,7 @@ struct State {
     unreadable_since: Option<Instant>,
     /// The inbox had no room for a push. Later ones are dropped too, until the next subscription.
     has_no_room: bool,
-    /// When a follower has last failed to serve it.
+    /// When a follower last failed to serve this subscription.
     follower_failed_at: Option<Instant>,
 }
 
@@ -175,7 +175,7 @@ impl Source {
                     if is_retry {
                         let _ = pool.runtime.timeout(LASTING_ERROR_PAUSE, later).await;
                     }
-                    // A queue that waits has a small task.
+                    // Boxed, so that the task of a waiting queue stays small.
                     Box::pin(Subscription::new(&self, round, position, &changed).run(&pool)).await;
                 }
                 Start::Later => later.await,
@@ -277,8 +277,8 @@ impl Subscription {
     }
 
     /// Checks that the received records are still in the log, unless the topic's ack level guarantees it. In
-    /// a cluster it does not, because an operator may have elected a leader that lacks records. Checking the
-    /// last batch is enough, because only the end of a log can be lost.
+    /// a cluster there is no such guarantee, because an operator may have elected a leader that lacks
+    /// records. Checking the last batch is enough, because only the end of a log can be lost.
     async fn check_for_truncation(&self, leader: &Reading, is_cluster: bool) -> Result<(), Stop> {
         let (connection, &Reading { handle, opened, .. }) = (leader.connection(), leader);
         let Some(last) = self.state.lock().last else { return Ok(()) };
@@ -371,7 +371,8 @@ impl Subscription {
         }
     }
 
-    /// Receives until the subscription ends. One that `only_locates` ends when the next offset is known.
+    /// Receives until the subscription ends. With `only_locates`, it ends as soon as the next offset is
+    /// known.
     async fn receive(
         self: &Arc<Self>,
         pool: &Pool,
@@ -406,7 +407,7 @@ impl Subscription {
             connection.unsubscribe(id);
             return Stop::Retry(Retry::Now);
         }
-        // The first push ends a turn. None comes while an open transaction holds the records back.
+        // A turn ends at the first push, or at this timer, because an open transaction can block all pushes.
         let (inbox, round, pause) = (Arc::clone(&self.inbox), self.round, pool.runtime.sleep(TURN_WITHIN));
         let _ends_turn = has_turn.then(|| {
             pool.runtime.spawn_cancellable(async move {
@@ -547,7 +548,7 @@ impl Subscription {
                 _ => Stop::Failed(ConsumeError::Refused { partition, refusal }),
             },
             AdminError::UnknownTopic { .. } => Stop::Failed(gone()),
-            // A topic never loses a partition, so the metadata is older than this one.
+            // A topic never loses a partition, so the metadata is older than the partition.
             AdminError::UnknownPartition { .. } => Stop::Retry(Retry::AfterBackoff),
             AdminError::TopicRecreated { .. } => Stop::Failed(self.recreated()),
             AdminError::Connect(error) if error.is_about_identity() => {

@@ -98,8 +98,8 @@ impl Pool {
         self.first_metadata(asked, &request).await
     }
 
-    /// The error for a topic that a broker does not know. A node with an old state may only lack it, so
-    /// its answer does not end the producers and consumers of that topic.
+    /// The error for a topic that a broker does not know. A node with an old state may just not know the
+    /// topic yet, so its answer does not end the producers and consumers of that topic.
     fn unknown(&self, name: &Arc<str>) -> AdminError {
         let is_certain = !self.is_cluster() || self.current.lock().is_some();
         let mut topics = self.topics.lock();
@@ -155,7 +155,7 @@ impl Pool {
         metadata_of(&self.topics.lock().get(name)?.metadata, partition).copied()
     }
 
-    /// Asks for a topic again when it is next needed, unless it was looked up again after `known`.
+    /// Marks the cached metadata of a topic as outdated, unless it was looked up again after `known`.
     pub fn forget(&self, known: &Arc<TopicMetadata>) {
         let mut topics = self.topics.lock();
         for topic in topics.values_mut().filter(|topic| Arc::ptr_eq(&topic.metadata, known)) {
@@ -172,7 +172,7 @@ impl Pool {
         }
     }
 
-    /// The cached leader of a partition has refused. Asks other nodes first who leads.
+    /// The cached leader of a partition has refused. The next look-up asks other nodes first.
     pub fn distrust_leader(&self, name: &str, partition: u32) {
         if let Some(known) = self.cached(name, partition) {
             self.distrust_node(known.leader);
@@ -186,7 +186,7 @@ impl Pool {
         }
     }
 
-    /// Asks for a topic again when it is next needed.
+    /// Marks the cached metadata of a topic as outdated, so that its next use looks it up again.
     pub fn forget_name(&self, name: &str) {
         if let Some(known) = self.topics.lock().get_mut(name) {
             known.is_outdated = true;

@@ -85,7 +85,7 @@ struct Flight<B> {
 #[derive(Debug, PartialEq, Eq)]
 enum State {
     Away,
-    /// The batch was not sent, or its reply was lost.
+    /// The batch must be sent again: it was not sent, or its reply was lost.
     Back,
     /// The broker did not append it.
     Refused {
@@ -118,12 +118,13 @@ impl<B> Window<B> {
         self.resend.front().map(|returned| &returned.batch)
     }
 
-    /// Takes that batch out, to send it.
+    /// Removes the batch that must be sent before any new one, in order to send it.
     pub fn take_resend(&mut self) -> Option<Returned<B>> {
         self.resend.pop_front()
     }
 
-    /// Puts the parts of that batch in its place. If the whole is in doubt, so is each part.
+    /// Puts the parts of a split batch at the front of the batches to send again. If the whole is in doubt,
+    /// so is each part.
     pub fn resend_first(&mut self, parts: Vec<B>, in_doubt: bool) {
         parts.into_iter().rev().for_each(|batch| self.resend.push_front(Returned { batch, in_doubt }));
     }
@@ -204,8 +205,8 @@ impl<B> Window<B> {
         completed.push((flight.batch, result));
     }
 
-    /// Once no batch is away any more, puts those that came back before everything else, in their order. True
-    /// if there were any.
+    /// When no batch waits for a reply any more, queues the unaccepted batches to be sent again first, in
+    /// their order. Returns true if there were any.
     pub fn collect_resends(&mut self) -> bool {
         if self.flights.is_empty() || self.flights.iter().any(Flight::is_away) {
             return false;

@@ -37,7 +37,7 @@ struct State {
     steering: Option<Steering>,
     /// How many partitions the topic had at the start.
     partitions: usize,
-    /// By partition.
+    /// The state of each linked partition, by its number.
     slots: BTreeMap<u32, Slot>,
     /// The partition that is asked first.
     turn: u32,
@@ -73,7 +73,7 @@ impl Slot {
 
 struct Held {
     claim: Claim,
-    /// When the job's lock began again. `None`: the broker has refused to extend the lock.
+    /// When the job's lock was last taken or extended. `None`: the broker has refused to extend the lock.
     since: Option<Instant>,
 }
 
@@ -127,7 +127,7 @@ impl Worker {
         })
     }
 
-    /// Changes the prefetch. Jobs above it go back, unless the application has them.
+    /// Changes the prefetch. Jobs above it are given back, unless the application has them.
     pub fn set_prefetch(&self, prefetch: usize) {
         self.change(|state| {
             state.prefetch = prefetch;
@@ -164,7 +164,7 @@ impl Worker {
         self.has_joined() && self.state.lock().slots.values().all(|slot| !slot.has_more)
     }
 
-    /// Closes it, and says to each partition that it is no consumer any more.
+    /// Closes the worker, and notifies each partition that the worker does not count as a consumer any more.
     pub fn retire(&self) -> Vec<Settling> {
         let retirements = self.state.lock().slots.values().map(|slot| slot.link.retire()).collect();
         self.close();
@@ -204,7 +204,7 @@ impl Worker {
         self.state.lock().is_finished()
     }
 
-    /// Waits until it is finished, and the broker knows that.
+    /// Waits until the worker is finished, and the broker has confirmed that.
     pub async fn ended(&self) {
         while let ending = self.ending.notified()
             && (!self.is_finished() || self.state.lock().open > 0)
@@ -240,8 +240,8 @@ impl Worker {
         });
     }
 
-    /// Takes the answer to a request. `records` has those of the batches that came with it, in their order.
-    /// Without it, they cannot be read.
+    /// Handles the answer to a request. `records` has the records of the answer's batches, in order. It is
+    /// `None` if they cannot be read, and the jobs are released then.
     pub(super) fn receive(&self, partition: u32, jobs: &Jobs, records: Option<Vec<(ConsumedRecord, i32)>>) {
         self.change(|state| {
             let is_outranked =
@@ -265,7 +265,7 @@ impl Worker {
                     let claim =
                         Claim { link: Arc::clone(&slot.link), offset, deliveries, epoch: epoch.unwrap_or(0) };
                     match record {
-                        // Compaction has removed it.
+                        // Compaction has removed the record.
                         None => back.push((claim.range(), JobOutcome::Acknowledge)),
                         Some(record) if state.ready.len() < most => {
                             state.ready.push_back((Held { claim, since }, record))
@@ -284,8 +284,8 @@ impl Worker {
         self.arrived.notify_all();
     }
 
-    /// Extends the locks of the application's jobs. Jobs that it has not taken for a while go back, so that a
-    /// slow job holds up no other.
+    /// Extends the locks of the application's jobs. Jobs that it has not taken for a while are given back, so
+    /// that a slow job does not delay them.
     pub(super) async fn keep_locks(&self, link: &Arc<Link>) {
         let asked_at = now();
         let (numbers, extensions): (Vec<u64>, Vec<_>) = self.change(|state| {
@@ -347,8 +347,8 @@ impl State {
             >= if self.steering.is_some() { STEERED_JOB_BYTES } else { PREFETCHED_JOB_BYTES }
     }
 
-    /// Gives all room to the highest partition that has more records. Those above it get a request that
-    /// waits, also without room: its answer shows that they come first again.
+    /// Asks the highest partition that has more records for `room` jobs. Each higher partition gets a waiting
+    /// request, also without room: its answer shows that it has records again, which come first.
     fn ask_in_order(&mut self, room: usize) {
         let may_wait = !self.is_guest();
         for slot in self.slots.values_mut().rev() {
@@ -363,8 +363,8 @@ impl State {
         }
     }
 
-    /// Divides the room among the partitions that have more records, in turn. The others get a request that
-    /// waits. Those take no room, because any partition may get the next record.
+    /// Divides the room among the partitions that have more records, in turn. The other partitions get a
+    /// waiting request. Such requests take no room, because any partition may get the next record.
     fn ask(&mut self) {
         let room = self.room();
         if self.is_closed || self.prefetch == 0 || self.has_enough_bytes() {

@@ -46,7 +46,7 @@ impl Link {
         Settling(self.connection.send(Kind::Settle, self.handle, &Settle { worker: self.id, ranges }))
     }
 
-    /// The worker keeps its jobs, and is no consumer of the queue any more.
+    /// Notifies the broker that the worker keeps its jobs, but is not a consumer of the queue any more.
     pub fn retire(&self) -> Settling {
         let nothing = Settle { worker: self.id, ranges: Vec::new() };
         Settling(self.connection.send_flagged((Kind::Settle, GUEST), self.handle, &nothing))

@@ -15,7 +15,8 @@ const USER: &str = "RINGLOG_USER";
 const PASSWORD: &str = "RINGLOG_PASSWORD_FILE";
 const TOKEN: &str = "RINGLOG_TOKEN_FILE";
 
-/// Refuses them, so that a program does not connect without the TLS that its operator has asked for.
+/// Refuses the variables for TLS and authentication, so that a program does not connect without the TLS that
+/// its operator has asked for.
 #[cfg(not(feature = "tls"))]
 pub(super) fn apply(builder: ClientBuilder, variable: Variables<'_>) -> Result<ClientBuilder, EnvError> {
     match [CA, CERTIFICATE, KEY, USER, PASSWORD, TOKEN].into_iter().find(|name| variable(name).is_some()) {

@@ -15,8 +15,8 @@ use variables::{Variables, wrong};
 const DEFAULT_BROKER: &str = "127.0.0.1:7171";
 
 impl ClientBuilder {
-    /// Connects as the command line does. No other method reads these variables. One that is set replaces the
-    /// setting of the builder.
+    /// Connects as the command line does. No other method reads these variables. A variable that is set
+    /// replaces the setting of the builder.
     ///
     /// | variable | what |
     /// |---|---|

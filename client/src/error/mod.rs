@@ -14,11 +14,11 @@ use thiserror::Error;
 use crate::consumer::event::TopicPartition;
 pub use code::ErrorCode;
 
-/// How the message of a refusal begins if no broker has sent it. A field for that would break programs that
-/// name all fields.
+/// How the message of a refusal begins if the client has made it. A new field for this would break programs
+/// that name all fields.
 const BY_CLIENT: &str = "the client refused: ";
 
-/// An error that the broker returned, or one that the client gives without asking it.
+/// An error that the broker returned, or one that the client gives without asking a broker.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{}{message} ({code})", if self.is_by_client() { "" } else { "the broker refused: " })]
 pub struct Refusal {
@@ -26,7 +26,7 @@ pub struct Refusal {
     pub code: ErrorCode,
     /// True when the same request may succeed later.
     pub retryable: bool,
-    /// The message for people.
+    /// The human-readable message.
     pub message: Arc<str>,
 }
 
@@ -40,7 +40,7 @@ impl Refusal {
         self.message.starts_with(BY_CLIENT)
     }
 
-    /// To a broker, a negative offset of a group means that the group has none.
+    /// Refuses a negative offset for a commit. To a broker, it would mean that the group has no offset.
     pub(crate) fn of_negative_offset(topic: &str, partition: u32, offset: i64) -> Refusal {
         let reason = format!("the offset {offset} for topic `{topic}`, partition {partition}, is negative");
         Refusal::by_client(ErrorCode::OffsetOutOfRange, reason)
@@ -52,7 +52,7 @@ impl Refusal {
     }
 
     /// Whether the partition must be opened again: another node may lead it, the broker no longer knows the
-    /// handle, or the topic is gone. Only that shows whether a new topic has the same name.
+    /// handle, or the topic is gone. Only opening it shows whether a new topic has the same name.
     pub(crate) fn invalidates_handle(&self) -> bool {
         matches!(
             self.code,
@@ -140,7 +140,7 @@ pub enum ConnectError {
     OtherNode {
         /// The address that was tried.
         address: Arc<str>,
-        /// The node that is there.
+        /// The node that answers at the address.
         found: u32,
         /// The node that leads the partition.
         wanted: u32,
@@ -174,7 +174,8 @@ pub enum ConnectError {
     Closed,
 }
 
-/// How the reason begins if TLS has failed. A variant of its own would break programs that name all variants.
+/// How the reason begins if TLS has failed. A new variant for this would break programs that name all
+/// variants.
 pub(crate) const TLS_FAILED: &str = "TLS: ";
 
 fn not_a_broker(address: &str, reason: &str) -> String {
@@ -184,7 +185,7 @@ fn not_a_broker(address: &str, reason: &str) -> String {
     }
 }
 
-/// The advice for an error of the operating system: this one, unless the process has no descriptor left.
+/// Returns `advice`, or the advice to raise the limit if the process has no file descriptor left.
 fn unless_out_of_files(reason: &str, advice: &'static str) -> &'static str {
     if reason.contains("Too many open files") {
         "raise this process's limit with `ulimit -n`"
@@ -202,7 +203,7 @@ fn refuser(address: &str, refusal: &Refusal) -> String {
 }
 
 impl ConnectError {
-    /// Whether one side has not accepted who the other one is.
+    /// Whether TLS or authentication has failed.
     pub(crate) fn is_about_identity(&self) -> bool {
         match self {
             Self::NotABroker { reason, .. } => reason.starts_with(TLS_FAILED),
@@ -469,8 +470,8 @@ impl TrySendError {
 /// An admitted record was not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DeliveryError {
-    /// The record was sent, and no broker said until the delivery time-out whether it is in the log. It may
-    /// still be appended. A producer without acks returns this as soon as its connection ends.
+    /// The record was sent, and no broker confirmed before the delivery time-out whether it is in the log. It
+    /// may still be appended. A producer without acks returns this as soon as its connection ends.
     #[error(
         "the connection ended before the ack, or the ack did not come in time: the record may be in the log or not; check before you send it again"
     )]
@@ -543,7 +544,7 @@ impl DeliveryError {
 #[error("{failed} records were not acknowledged; the last error: {last}")]
 #[non_exhaustive]
 pub struct FlushError {
-    /// How many.
+    /// The number of failed records.
     pub failed: u64,
     /// The error of the producer's last record that failed.
     pub last: DeliveryError,
@@ -571,18 +572,18 @@ impl CloseError {
     }
 }
 
-/// A transaction could not go on.
+/// A transaction could not continue.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[non_exhaustive]
 pub enum TransactionError {
-    /// Records have failed, so everything was given up. The next transaction can begin.
+    /// Records have failed, so the transaction was aborted. The next transaction can begin.
     #[error("{failed} records could not be written, so the transaction was aborted")]
     Aborted {
-        /// How many.
+        /// The number of failed records.
         failed: u64,
     },
-    /// A commit that was dropped or has failed has committed the transaction, and this call has added nothing
-    /// to it. Call `commit` again, which succeeds; then the next transaction can begin.
+    /// An earlier `commit` took effect, although it was dropped or returned an error. This call has added
+    /// nothing to the transaction. Call `commit` again, which succeeds; then the next transaction can begin.
     #[error(
         "the transaction is committed, by an earlier call of `commit`; call `commit` again before the next one"
     )]

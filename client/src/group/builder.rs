@@ -58,8 +58,8 @@ impl GroupBuilder {
         self
     }
 
-    /// What to do when the group's offset is not in the log. By default the member logs a warning and goes on
-    /// at the oldest record, or at the end if it starts [`from`](GroupBuilder::from) there.
+    /// What to do when the group's offset is not in the log. By default the member logs a warning and
+    /// continues at the oldest record, or at the end if it starts [`from`](GroupBuilder::from) there.
     pub fn offset_reset(mut self, reset: OffsetReset) -> Self {
         self.reset = Some(reset);
         self
@@ -100,9 +100,9 @@ impl GroupBuilder {
     }
 
     /// How long the group waits for partitions that this member must give back; default five minutes (Kafka's
-    /// `max.poll.interval.ms`). A member keeps a partition while the application has a record of it in hand,
-    /// so this limits how long an application that hangs holds up the others. After it, the member has lost
-    /// all its partitions, and joins again.
+    /// `max.poll.interval.ms`). A member keeps a partition while the application processes one of its
+    /// records, so this limits how long an application that hangs blocks the other members. After this time,
+    /// the member has lost all its partitions, and joins again.
     pub fn rebalance_timeout(mut self, timeout: Duration) -> Self {
         self.plan.rebalance_timeout = Some(timeout);
         self
@@ -134,8 +134,8 @@ impl GroupBuilder {
         self
     }
 
-    /// Lets [`GroupConsumer::next_event`] say when it has reached the [end](crate::ConsumerEvent::End) of a
-    /// partition.
+    /// Lets [`GroupConsumer::next_event`] report when it has reached the [end](crate::ConsumerEvent::End) of
+    /// a partition.
     pub fn end_events(mut self) -> Self {
         self.plan.reading.end_events = true;
         self
@@ -172,7 +172,7 @@ impl GroupBuilder {
     }
 }
 
-/// Refuses what no topic can ever match. Returns the compiled pattern.
+/// Refuses names and patterns that no topic can ever match. Returns the compiled pattern.
 fn check_topics(topics: &[String], pattern: Option<String>) -> Result<Option<Regex>, String> {
     for topic in topics {
         TopicName::check(topic).map_err(|error| {
@@ -185,7 +185,7 @@ fn check_topics(topics: &[String], pattern: Option<String>) -> Result<Option<Reg
         let has_topics = !topics.is_empty();
         return has_topics.then_some(None).ok_or("a member needs `topics` or a `pattern`".to_owned());
     };
-    // Alone first, because a pattern such as `a)|(b` would be valid within parentheses.
+    // Compiles the pattern alone first, because a pattern such as `a)|(b` would be valid within parentheses.
     let whole = Regex::new(&pattern).and_then(|_| Regex::new(&format!("^(?:{pattern})$")));
     whole.map(Some).map_err(|error| format!("the pattern {pattern:?} is no regular expression: {error}"))
 }

@@ -12,7 +12,7 @@ use crate::limits::COORDINATOR_WITHIN;
 use crate::platform::boxed_lazily;
 use crate::record::ConsumedRecord;
 
-/// Says what the application has processed; from
+/// Marks and commits the records that the application has processed; from
 /// [`GroupConsumer::committer`](super::GroupConsumer::committer). Clones are cheap, and work on any thread.
 ///
 /// In each partition, the member commits the offset of the first record that is not processed. So records may
@@ -26,12 +26,12 @@ pub struct Committer {
 }
 
 impl Committer {
-    /// This record is processed. It does not wait: the next commit has it.
+    /// Marks this record as processed. The call does not wait: the next commit includes the mark.
     pub fn mark(&self, record: &ConsumedRecord) {
         self.mark_offset(&record.topic, record.partition, record.offset);
     }
 
-    /// The record with this offset is processed.
+    /// Marks the record with this offset as processed.
     pub fn mark_offset(&self, topic: &str, partition: u32, offset: i64) {
         let _ = self
             .member
@@ -39,7 +39,7 @@ impl Committer {
             .with(|queues| queues.to_mark(topic, partition).map(|id| queues.mark_one(id, offset)));
     }
 
-    /// All returned records of a partition before `next_offset` are processed, such as those of a batch.
+    /// Marks all returned records of a partition before `next_offset` as processed, such as those of a batch.
     pub fn mark_before(&self, topic: &str, partition: u32, next_offset: i64) {
         let _ = self
             .member
@@ -47,10 +47,11 @@ impl Committer {
             .with(|queues| queues.to_mark(topic, partition).map(|id| queues.mark_before(id, next_offset)));
     }
 
-    /// Stores what is processed now, and waits until that is on stable storage. `false`: since the last such
-    /// call, others have got partitions in which returned records were not committed. They read those again.
+    /// Stores what is processed now, and waits until that is on stable storage. Returns `false` if, since the
+    /// last such call, other members have got partitions with returned but uncommitted records. Those members
+    /// read these records again.
     ///
-    /// If the broker of the group has failed, this waits up to a minute for the next one.
+    /// If the group's coordinator has failed, this waits up to a minute for the next one.
     ///
     /// Cancel safe: the offsets may be stored or not, and the next commit has them too.
     pub async fn commit(&self) -> Result<bool, AdminError> {

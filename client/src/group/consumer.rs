@@ -1,4 +1,4 @@
-//! What the application holds of a member.
+//! The application's side of a member of a consumer group.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -49,15 +49,15 @@ impl GroupConsumer {
     /// soon as this is polled.
     ///
     /// # Errors
-    /// No error ends the member: call it again. After an error about one partition the others go on, and that
-    /// one is tried again every two seconds.
+    /// No error ends the member: call it again. After an error about one partition the other partitions
+    /// continue, and the failed one is tried again every two seconds.
     #[allow(clippy::should_implement_trait, reason = "an async next, as of every stream")]
     pub async fn next(&mut self) -> Result<ConsumedRecord, GroupError> {
         poll_fn(|context| self.poll_item(context, Reader::poll_record)).await
     }
 
     /// The next record, or the next change of the partitions: see [`ConsumerEvent`]. Use it instead of
-    /// [`next`](GroupConsumer::next), which passes over the changes.
+    /// [`next`](GroupConsumer::next), which skips the changes.
     ///
     /// Cancel safe: no event is lost. But revoked partitions are given up as soon as this is polled.
     pub async fn next_event(&mut self) -> Result<ConsumerEvent, GroupError> {
@@ -125,12 +125,12 @@ impl GroupConsumer {
         self.reader.change(topic, partition, |queues, id| queues.set_paused(id, true))
     }
 
-    /// Goes on where a partition was paused.
+    /// Resumes a paused partition at the position where it was paused.
     pub fn resume(&mut self, topic: &str, partition: u32) -> Result<(), PartitionError> {
         self.reader.change(topic, partition, |queues, id| queues.set_paused(id, false))
     }
 
-    /// Goes on at another position of a partition, which the next commit stores. A seek to the offset of a
+    /// Moves to another position in a partition, which the next commit stores. A seek to the offset of a
     /// record that has failed returns it again. A paused partition stays paused. Only [`Position::End`] waits
     /// for a broker.
     ///
@@ -145,8 +145,8 @@ impl GroupConsumer {
         self.reader.seek(topic, partition, to).await
     }
 
-    /// The offset at which the member goes on in a partition. `None` if it does not have the partition, or
-    /// no broker has said yet where it starts.
+    /// The offset at which the member continues in a partition. `None` if it does not have the partition, or
+    /// if no broker has resolved the start position to an offset yet.
     pub fn position(&self, topic: &str, partition: u32) -> Option<i64> {
         self.reader.position(topic, partition)
     }
@@ -160,8 +160,8 @@ impl GroupConsumer {
     }
 
     /// From now on, the records of a partition come from a stream of its own, which another task can read.
-    /// Call it at [`ConsumerEvent::Assigned`], and go on to ask for events. A record of the partition that
-    /// was returned last counts as processed, as if the next one were asked for.
+    /// Call it at [`ConsumerEvent::Assigned`], and keep asking for events. A record of the partition that was
+    /// returned last counts as processed, as if the next one were asked for.
     pub fn partition_stream(
         &mut self,
         topic: &str,
@@ -180,7 +180,7 @@ impl GroupConsumer {
     /// members have got partitions of this one since the last commit, and begin there. With
     /// [`manual_marks`](super::GroupBuilder::manual_marks), only marked records count.
     ///
-    /// If the broker of the group has failed, this waits up to a minute for the next one.
+    /// If the group's coordinator has failed, this waits up to a minute for the next one.
     ///
     /// Cancel safe: the offsets may be stored or not, and the next commit has them too.
     pub async fn commit(&mut self) -> Result<bool, AdminError> {
@@ -188,7 +188,7 @@ impl GroupConsumer {
         self.committer.commit().await
     }
 
-    /// What this consumer has returned last counts as processed.
+    /// Counts the records that this consumer has returned last as processed.
     pub(super) fn empty_hand(&mut self) {
         if let Some(id) = self.reader.in_hand.take() {
             self.reader.with(|queues| queues.empty_hand(id));
@@ -216,9 +216,9 @@ impl GroupConsumer {
     /// Ends the member gracefully, within `deadline`: stops all partitions, waits for the marks of the
     /// returned records, commits what is processed, and leaves the group.
     ///
-    /// The record in hand does not count, unless it was marked or the next one was asked for. So the next
-    /// member gets a record whose handler has failed, and any that is not marked in time. With
-    /// [`manual_commits`](super::GroupBuilder::manual_commits) it commits nothing.
+    /// The last returned record does not count as processed, unless it was marked or the next one was asked
+    /// for. So the next member gets a record whose handler has failed, and any that is not marked in time.
+    /// With [`manual_commits`](super::GroupBuilder::manual_commits) it commits nothing.
     ///
     /// Not cancel safe: the member leaves, but its offsets may not be committed.
     ///

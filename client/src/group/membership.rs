@@ -53,7 +53,8 @@ struct State {
     partitions: BTreeSet<GroupPartition>,
     /// The broker does not know yet which partitions the member reads, or which topics it wants.
     has_changed: bool,
-    /// The broker has accepted the member once. From then on, it replaces no other one with its instance.
+    /// The broker has accepted the member once. From then on, the member does not replace another one with
+    /// the same instance id.
     has_joined: bool,
     /// The refusal of the last heartbeat, if another process has the instance.
     replaced: Option<AdminError>,
@@ -100,7 +101,7 @@ impl Membership {
         self.is_urgent.notified()
     }
 
-    /// Whether the broker must know something at once.
+    /// Whether a heartbeat must be sent at once.
     pub fn is_due(&self) -> bool {
         let state = self.state.lock();
         state.has_changed || state.is_leaving
@@ -111,7 +112,7 @@ impl Membership {
         self.state.lock().is_leaving
     }
 
-    /// A heartbeat was sent, and its reply taken.
+    /// Notes that a heartbeat was sent and its reply was handled.
     pub fn sent(&self, was_last: bool) {
         self.state.lock().has_left = was_last;
         self.heard.notify_all();
@@ -137,7 +138,7 @@ impl Membership {
             Err(error) => error,
         };
         let code = if let AdminError::Refused(refusal) = &error { Some(refusal.code) } else { None };
-        // Others may have its partitions already. With `GroupInUse`, another process has its instance.
+        // Other members may have the partitions already. `GroupInUse`: another process has the instance id.
         if matches!(code, Some(ErrorCode::UnknownMember | ErrorCode::GroupInUse)) && !state.is_leaving {
             if !std::mem::take(&mut state.partitions).is_empty() {
                 tracing::warn!(target: LOG_TARGET, group = self.plan.group, %error, "the member has lost its partitions");
@@ -171,7 +172,7 @@ impl Membership {
             epoch,
             client: client.to_owned(),
             topics: (epoch == JOINS || plan.pattern.is_some()).then(|| state.topics.clone()),
-            // In each heartbeat: the reply with new partitions may have been lost.
+            // Sent in each heartbeat, because a reply with new partitions may have been lost.
             owned: Some(owned.union(&state.partitions).copied().collect()),
         };
         let rebalance = plan.rebalance_timeout.filter(|_| epoch == JOINS);
@@ -196,7 +197,7 @@ impl Membership {
         (self.id.clone(), self.state.lock().epoch)
     }
 
-    /// The error that says that another process has its instance, if that is so.
+    /// The error to return if another process has taken this member's instance id.
     pub fn replaced(&self) -> Option<AdminError> {
         self.state.lock().replaced.clone()
     }
@@ -252,7 +253,7 @@ impl Membership {
     }
 }
 
-/// Whether the error stays when the brokers are back, so that the application must know of it.
+/// Whether the error remains after the brokers are available again, so that the application must get it.
 pub(crate) fn is_lasting(error: &AdminError) -> bool {
     match error {
         AdminError::Refused(refusal) => !refusal.code.is_retryable() && !refusal.is_for_next_leader(),

@@ -65,8 +65,8 @@ impl GroupConsumer {
         Ok(Commit { snapshot, transaction: Some(transaction) })
     }
 
-    /// Why its partitions are lost. A process that was replaced must not try again: it would take the
-    /// transactional id away from its successor.
+    /// The error that explains why the member has lost its partitions. A process that was replaced must not
+    /// try again: it would take the transactional id away from its successor.
     pub(crate) fn cause_of_loss(&self) -> TransactionError {
         self.committer.member.replaced().map_or(TransactionError::PartitionsLost, TransactionError::from)
     }

@@ -103,7 +103,8 @@ impl Drop for Place<'_> {
 }
 
 impl SharedBudget {
-    /// Waits for room, and adds the record to a batch with `add`. That gets the used bytes, and adds its own.
+    /// Waits for room, and adds the record to a batch with `add`. `add` gets the count of used bytes, and
+    /// increases it.
     pub async fn admit(&self, add: impl Fn(&mut usize, Record) -> Admission, record: Record) -> Admitted {
         let (mut record, mut place) = (Some(record), Place { budget: self, ticket: None });
         std::future::poll_fn(|context| self.poll_admit(&add, &mut record, &mut place.ticket, context)).await
@@ -132,7 +133,7 @@ impl SharedBudget {
         Poll::Pending
     }
 
-    /// A batch of this size is complete.
+    /// Frees the bytes of a completed batch.
     pub fn release(&self, bytes: usize) {
         let mut state = self.lock();
         state.used_bytes -= bytes;

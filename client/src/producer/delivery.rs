@@ -128,7 +128,7 @@ type BatchResult = Result<i64, DeliveryError>;
 pub(crate) struct Outcome {
     /// The partition of the batch. It can change until the batch is sent.
     partition: AtomicU32,
-    /// The sequence number of its first record, if the producer has a name.
+    /// The sequence number of the batch's first record, if the producer has a name.
     first_sequence: i32,
     polled: Option<Polled>,
     state: Mutex<OutcomeState>,
@@ -186,7 +186,8 @@ impl Outcome {
         parts
     }
 
-    /// Completes it with an error that its producer has counted as unseen.
+    /// Completes the outcome with an error, which the producer has counted as not yet seen by the
+    /// application.
     pub(crate) fn fail(&self, error: DeliveryError, unseen: Unseen) {
         self.lock().unseen = Some(unseen);
         self.complete(Err(error));

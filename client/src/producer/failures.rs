@@ -71,7 +71,7 @@ struct State {
     is_given_up: bool,
 }
 
-/// Lets the deliveries of a failed batch say that the application has seen their error.
+/// Lets the deliveries of a failed batch report that the application has seen their error.
 #[derive(Debug)]
 pub(crate) struct Unseen {
     failures: Arc<Failures>,
@@ -121,7 +121,7 @@ impl Failures {
         }
     }
 
-    /// The application does not want the records any more, so their failures are not worth a warning.
+    /// Stops the warnings about failures, because the application does not want the records any more.
     pub fn give_up(&self) {
         self.lock().is_given_up = true;
     }

@@ -1,13 +1,13 @@
-//! Who a producer is for the broker. It decides how batches are numbered.
+//! The identity of a producer at the broker. It decides how batches are numbered.
 
 use std::sync::Arc;
 
 use ringlog_protocol::batch::ProducerStamp;
 
-/// Who a producer is for the broker.
+/// The identity of a producer at the broker.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Identity {
-    /// A new producer in each partition. After a gap, it goes on with a new epoch.
+    /// A new producer in each partition. After a gap, it continues with a new epoch.
     #[default]
     New,
     /// A producer that keeps its name over restarts, and how its first batch in each partition is stamped.
@@ -16,11 +16,11 @@ pub(crate) enum Identity {
     Transaction(Arc<OpenTransaction>),
 }
 
-/// Where a named producer goes on in a partition.
+/// Where a named producer resumes in a partition.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NamedStart {
     pub stamp: ProducerStamp,
-    /// All its earlier records are before this offset.
+    /// All earlier records of the producer are before this offset.
     pub offset: i64,
 }
 
@@ -44,8 +44,8 @@ impl Identity {
         }
     }
 
-    /// How many partitions the producer can write to, if not to all: a name is resumed in each partition
-    /// before.
+    /// How many partitions a named producer can write to: only those in which it was resumed. `None` for
+    /// other producers.
     pub fn most_partitions(&self) -> Option<u32> {
         match self {
             Identity::Named(_, starts) => Some(starts.len() as u32),

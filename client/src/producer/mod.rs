@@ -150,7 +150,7 @@ impl ProducerBuilder {
     /// from now on. The broker forgets a name seven days after its last record.
     ///
     /// Such a producer stops after a failure, as with [`stop_on_failure`](ProducerBuilder::stop_on_failure):
-    /// build it again to go on.
+    /// build it again to continue.
     pub fn name(mut self, name: &str) -> Self {
         self.name = Some(Arc::from(name));
         self.settings.stop_on_failure = true;
@@ -261,7 +261,7 @@ impl Producer {
     /// their delivery time-out.
     ///
     /// # Cancel safety
-    /// If it is dropped before it is ready, the record is not sent.
+    /// If the future is dropped before it is ready, the record is not sent.
     pub async fn send(&self, record: Record) -> Result<Delivery, SendError> {
         let admit = Admit { shared: &self.endpoint.shared, record: Some(record), ticket: None };
         let (delivery, ring) = admit.await?;
@@ -273,7 +273,7 @@ impl Producer {
     /// record's memory stays in use, outside of the byte budget, as long as the delivery exists.
     ///
     /// # Cancel safety
-    /// If it is dropped before it is ready, the record is not sent, and is dropped too.
+    /// If the future is dropped before it is ready, the record is not sent, and is dropped too.
     pub async fn send_keeping(&self, record: Record) -> Result<KeptDelivery, Failed<SendError>> {
         KeptDelivery::of(self.send(record.clone()).await, record)
     }
@@ -302,7 +302,7 @@ impl Producer {
 
     /// The last record that earlier producers with this name have written to a partition. `None` if there is
     /// none, or if it is not found: it has expired, or others have written hundreds of thousands of records
-    /// since. An import can compare it with its input, to notice that the input is another one.
+    /// since. An import can compare it with its input, to notice that the input has changed.
     ///
     /// # Cancel safety
     /// Cancel safe: it changes nothing.
@@ -360,7 +360,7 @@ impl Producer {
     }
 
     /// Waits until every record admitted before this call is acknowledged or has failed. Ends the linger time
-    /// of their batches. [`flush_checked`](Producer::flush_checked) also says whether some have failed.
+    /// of their batches. [`flush_checked`](Producer::flush_checked) also reports whether some have failed.
     ///
     /// # Cancel safety
     /// Cancel safe: the records are still sent.
@@ -398,8 +398,8 @@ impl Producer {
     /// [`flush_checked`](Producer::flush_checked) has returned that.
     ///
     /// # Cancel safety
-    /// If it is dropped, the producer stays closed, and its records are still sent for a few seconds or until
-    /// the deadline. The result is lost.
+    /// If the future is dropped, the producer stays closed, and its records are still sent for a few seconds
+    /// or until the deadline. The result is lost.
     pub async fn close(self, deadline: Duration) -> Result<(), CloseError> {
         self.failures().until_closed(self.retire(deadline)).await
     }

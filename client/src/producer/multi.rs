@@ -102,7 +102,7 @@ impl MultiProducer {
     /// As [`Producer::send`]. The first record for a topic looks the topic up.
     ///
     /// # Cancel safety
-    /// If it is dropped before it is ready, the record is not sent.
+    /// If the future is dropped before it is ready, the record is not sent.
     pub async fn send(&self, topic: &str, record: Record) -> Result<Delivery, MultiSendError> {
         let Producer { endpoint } = match self.known(topic) {
             Some(producer) => producer,
@@ -117,7 +117,7 @@ impl MultiProducer {
     /// As [`Producer::send_keeping`].
     ///
     /// # Cancel safety
-    /// If it is dropped before it is ready, the record is not sent, and is dropped too.
+    /// If the future is dropped before it is ready, the record is not sent, and is dropped too.
     pub async fn send_keeping(
         &self,
         topic: &str,
@@ -146,8 +146,8 @@ impl MultiProducer {
     /// As [`Producer::close`], with one deadline for all topics.
     ///
     /// # Cancel safety
-    /// If it is dropped, the producer stays closed, and its records are still sent for a few seconds or until
-    /// the deadline. The result is lost.
+    /// If the future is dropped, the producer stays closed, and its records are still sent for a few seconds
+    /// or until the deadline. The result is lost.
     pub async fn close(self, deadline: Duration) -> Result<(), CloseError> {
         self.close_all(deadline).await
     }

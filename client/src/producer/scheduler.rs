@@ -51,7 +51,7 @@ impl Scheduler {
     /// As [`Producer::send`]. The record appears when the broker's clock has reached `due`.
     ///
     /// # Cancel safety
-    /// If it is dropped before it is ready, the record is not sent.
+    /// If the future is dropped before it is ready, the record is not sent.
     pub async fn send_at(&self, record: Record, due: SystemTime) -> Result<Delivery, SendError> {
         self.send(record, 0, due.duration_since(UNIX_EPOCH).unwrap_or_default()).await
     }
@@ -59,7 +59,7 @@ impl Scheduler {
     /// As [`Scheduler::send_at`], for a time from now on.
     ///
     /// # Cancel safety
-    /// If it is dropped before it is ready, the record is not sent.
+    /// If the future is dropped before it is ready, the record is not sent.
     pub async fn send_after(&self, record: Record, delay: Duration) -> Result<Delivery, SendError> {
         self.send(record, wall_clock_ms(), delay).await
     }
@@ -81,7 +81,7 @@ impl Scheduler {
     /// As [`Producer::close`].
     ///
     /// # Cancel safety
-    /// If it is dropped, its records are still sent for a few seconds or until the deadline.
+    /// If the future is dropped, its records are still sent for a few seconds or until the deadline.
     pub async fn close(self, deadline: Duration) -> Result<(), CloseError> {
         self.0.close(deadline).await
     }

@@ -20,7 +20,7 @@ pub(crate) struct TopicRules {
 }
 
 impl TopicRules {
-    /// `None`: the topic accepts each record.
+    /// Reads the rules of a topic. `None` if the topic accepts every record.
     pub fn of(topic: &TopicMetadata) -> Option<Self> {
         let limit = |key| setting(topic, key)?.parse().ok().filter(|ms| *ms < i64::MAX);
         let rules = Self {
@@ -47,12 +47,12 @@ impl TopicRules {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BatchLimits {
     pub sent: usize,
-    /// For a compressed batch.
+    /// The limit for a compressed batch after decompression.
     pub decompressed: usize,
 }
 
 impl BatchLimits {
-    /// `of_broker` is the limit for all topics.
+    /// Reads the limits of a topic. `of_broker` is the broker's limit for all topics.
     pub fn of(topic: &TopicMetadata, of_broker: usize) -> BatchLimits {
         let bytes = |key| setting(topic, key)?.parse().ok();
         BatchLimits {
@@ -61,7 +61,7 @@ impl BatchLimits {
         }
     }
 
-    /// The size before compression that is within both limits, however little it shrinks.
+    /// The largest uncompressed size at which a batch is within both limits, however badly it compresses.
     pub fn before(self, compression: Compression) -> usize {
         if compression == Compression::None { self.sent } else { self.sent.min(self.decompressed) }
     }

@@ -25,19 +25,19 @@ pub struct QueuePartition {
     pub start: i64,
     /// The offsets that are not done, with those that are out or delayed.
     pub lag: u64,
-    /// The records that workers have.
+    /// The number of records that workers have locked.
     pub out: u64,
-    /// The records that wait for their due time.
+    /// The number of records that wait for their due time.
     pub delayed: u64,
-    /// The records that have died since its leader began.
+    /// The number of records that have become dead since the partition's current leader took over.
     pub dead: u64,
-    /// The offsets that retention has removed since then, before they were done.
+    /// The number of offsets that retention has removed before they were done, since the leader took over.
     pub lost: u64,
     /// The number of workers.
     pub workers: u32,
     /// The timestamp of the oldest batch that is not done, in Unix milliseconds.
     pub oldest_ms: Option<i64>,
-    /// What holds the queue up, for people.
+    /// A message for the operator that explains what blocks the queue.
     pub trouble: Option<String>,
 }
 
@@ -53,7 +53,7 @@ impl Admin {
     /// Gives a group a queue on a topic, unless it has one. Its first worker does that too.
     ///
     /// # Cancel safety
-    /// If it is dropped, the queue may be created or not.
+    /// If the future is dropped, the queue may be created or not.
     pub async fn create_queue(&self, group: &str, topic: &str, from: Position) -> Result<(), AdminError> {
         self.ask_queue(checked(group)?, QueueAction::Create { topic: topic.to_owned(), from: from.into() })
             .await
@@ -79,7 +79,7 @@ impl Admin {
     /// Changes settings of a group's queues, also before the first one exists. `None` sets the default.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn alter_queue(
         &self,
         group: &str,
@@ -92,7 +92,7 @@ impl Admin {
     /// done, and later ones as new. An offset outside of the log means its nearer end.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn reset_queue(
         &self,
         group: &str,
@@ -111,7 +111,7 @@ impl Admin {
     /// Workers may run. Returns the records that the topic does not have any more.
     ///
     /// # Cancel safety
-    /// If it is dropped, some of the records may be ready.
+    /// If the future is dropped, some of the records may be ready.
     pub async fn redrive(
         &self,
         group: &str,
@@ -121,11 +121,11 @@ impl Admin {
         self.decide(group, topic, records, |topic, records| QueueAction::Redrive { topic, records }).await
     }
 
-    /// Gives up dead records of a queue with `order=key-strict`, so that their keys go on. Returns the
-    /// records that are neither dead nor done, which stay as they are.
+    /// Discards dead records of a queue with `order=key-strict`, so that later records with their keys are
+    /// delivered. Returns the records that are neither dead nor done, which stay as they are.
     ///
     /// # Cancel safety
-    /// If it is dropped, some of the keys may go on.
+    /// If the future is dropped, some of the records may be discarded.
     pub async fn discard(
         &self,
         group: &str,
@@ -157,7 +157,7 @@ impl Admin {
     /// Deletes the queues and the settings of a group without workers. The records stay in their topics.
     ///
     /// # Cancel safety
-    /// If it is dropped, the change may be made or not.
+    /// If the future is dropped, the change may be made or not.
     pub async fn delete_queue(&self, group: &str) -> Result<(), AdminError> {
         self.ask_queue(checked(group)?, QueueAction::Delete).await.map(drop)
     }

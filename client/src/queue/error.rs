@@ -9,7 +9,7 @@ use crate::error::{AdminError, ConsumeError, Refusal};
 #[non_exhaustive]
 pub enum QueueError {
     /// The broker does not let the worker join, for example because the queue or its topic was deleted. The
-    /// worker goes on trying.
+    /// worker keeps trying.
     #[error(transparent)]
     Admin(#[from] AdminError),
     /// A batch cannot be read. Its records were released.
@@ -30,7 +30,7 @@ pub enum SettleError {
     /// The partition has as many delayed jobs as it can have. The job was released instead.
     #[error("the queue has too many delayed jobs in this partition, so the job is delivered again at once")]
     TooManyDelayed,
-    /// The broker has refused it.
+    /// The broker has refused the outcome.
     #[error(transparent)]
     Refused(Refusal),
 }

@@ -33,9 +33,9 @@ pub(super) struct Later {
 
 /// A record of a queue that only this worker has. It derefs to the record.
 ///
-/// The client extends its lock while it lives, for 12 hours at most. Dropping it without an outcome releases
-/// it: it is delivered again, and this delivery counts. The methods send their outcome when they are called,
-/// so a future that is dropped loses only the result.
+/// The client extends the job's lock while the job exists, for 12 hours at most. Dropping a job without an
+/// outcome releases its record: the record is delivered again, and this delivery counts. The methods send
+/// their outcome when they are called, so a future that is dropped loses only the result.
 pub struct Job {
     pub(super) shared: Arc<Shared>,
     pub(super) number: u64,
@@ -49,8 +49,8 @@ impl Job {
         &self.record
     }
 
-    /// How often the record was delivered, with this time: 1 at first. A delivery during which the broker has
-    /// ended does not count.
+    /// How often the record was delivered, including this delivery, so at least 1. A delivery during which
+    /// the broker has ended does not count.
     pub fn deliveries(&self) -> u32 {
         self.claim.deliveries
     }
@@ -98,7 +98,7 @@ impl Job {
         self.settle(JobOutcome::Reject(reason)).result()
     }
 
-    /// The worker has not begun the job. It goes back, and this delivery does not count.
+    /// Gives back a job that the worker has not begun. This delivery does not count.
     pub fn give_back(self) {
         self.settle(JobOutcome::Unread);
     }

@@ -33,18 +33,18 @@ impl Steered {
         }
     }
 
-    /// Waits until the leaders of all partitions know it. Call it while the prefetch is 0.
+    /// Waits until the leaders of all partitions know the worker. Call it while the prefetch is 0.
     pub async fn joined(&self) -> Result<(), QueueError> {
         self.until(|_| self.0.end.0.has_joined().then_some(())).await
     }
 
-    /// Changes the most jobs that it has at a time. Those that were only prefetched go back.
+    /// Changes how many jobs the worker may have at a time. Prefetched jobs above that are given back.
     pub fn set_prefetch(&self, jobs: usize) {
         self.0.end.0.set_prefetch(jobs);
     }
 
-    /// With priorities: waits until it has its prefetch, or all that the queue has. Each priority takes a
-    /// round trip.
+    /// With priorities: waits until the worker has its full prefetch, or all ready jobs of the queue. Each
+    /// priority takes a round trip.
     pub async fn filled(&self) {
         while let arrived = self.0.end.0.arrived.notified()
             && self.0.end.0.wants_more()
@@ -102,8 +102,8 @@ impl Outcome {
         self.0.is_known()
     }
 
-    /// Waits for the leader's answer, or for the end of the connection. Returns whether it is on stable
-    /// storage.
+    /// Waits for the leader's answer, or for the end of the connection. Returns whether the outcome is on
+    /// stable storage.
     pub async fn known(self) -> bool {
         self.0.result().await.is_ok()
     }

@@ -42,7 +42,7 @@ impl QueueBuilder {
 
     /// The most jobs that the worker has at a time, with those that wait for [`Queue::next`]; from 1 to
     /// 10,000, default 1. Raise it to run several jobs at once, or if a job takes less time than a round
-    /// trip. It has fewer if those that wait have about 32 MiB.
+    /// trip. The worker takes fewer jobs if the waiting ones have about 32 MiB.
     pub fn prefetch(mut self, jobs: usize) -> Self {
         self.plan.prefetch = jobs;
         self
@@ -65,7 +65,7 @@ impl QueueBuilder {
     /// Creates the queue if it is new, and joins it.
     ///
     /// # Cancel safety
-    /// If it is dropped, the queue may be created or not.
+    /// If the future is dropped, the queue may be created or not.
     pub async fn build(self) -> Result<Queue, AdminError> {
         let (commands, plan) = self.finish()?;
         Queue::open(commands, plan).await
@@ -95,8 +95,8 @@ impl QueueBuilder {
 
 /// A worker of a queue. It gets jobs from all partitions of the topic.
 ///
-/// When it is dropped, the jobs that [`Queue::next`] has not returned go back. The others can still be
-/// settled.
+/// When the worker is dropped, the jobs that [`Queue::next`] has not returned are given back. The other jobs
+/// can still be settled.
 pub struct Queue {
     shared: Arc<Shared>,
     pub(super) end: WorkerEnd,
@@ -136,8 +136,8 @@ impl Queue {
         }
     }
 
-    /// Takes no further jobs, and returns those that [`Queue::next`] has not. Call it when the process is to
-    /// end and jobs still run, and [`Queue::close`] after them.
+    /// Takes no further jobs, and gives back those that [`Queue::next`] has not returned. Call it when the
+    /// process must end while jobs still run, and call [`Queue::close`] after they have finished.
     pub fn stop(&self) {
         self.shared.commands.remember();
         self.end.0.close();

@@ -23,13 +23,13 @@ impl JsonError {
 }
 
 impl Record {
-    /// A record whose value is this, as JSON.
+    /// Creates a record with `value` serialized as JSON.
     pub fn json(value: &(impl Serialize + ?Sized)) -> Result<Self, JsonError> {
         Ok(Self::new(write("value", value)?))
     }
 
-    /// Sets the key to this, as JSON. A string gets quotes, so its partition may differ from that of
-    /// [`key`](Record::key). Equal keys must give equal bytes, which a `HashMap` does not.
+    /// Sets the key to `key` serialized as JSON. A string gets quotes, so its partition may differ from that
+    /// of [`key`](Record::key). Equal keys must give equal bytes, which a `HashMap` does not.
     pub fn json_key(self, key: &(impl Serialize + ?Sized)) -> Result<Self, JsonError> {
         Ok(self.key(write("key", key)?))
     }

@@ -105,9 +105,9 @@ impl Record {
 /// keeps the memory of the whole batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumedRecord {
-    /// The topic it came from.
+    /// The record's topic.
     pub topic: Arc<str>,
-    /// The partition it came from.
+    /// The record's partition.
     pub partition: u32,
     /// The record's offset in the partition.
     pub offset: i64,
@@ -122,8 +122,8 @@ pub struct ConsumedRecord {
 }
 
 impl ConsumedRecord {
-    /// The value of the last header with this name, if there is one and it has a value. Upper and lower case
-    /// differ.
+    /// The value of the last header with this name, if there is one and it has a value. Names are
+    /// case-sensitive.
     pub fn header(&self, name: &str) -> Option<&Bytes> {
         last_header(&self.headers, name)
     }
@@ -144,7 +144,7 @@ fn last_header<'a>(headers: &'a [Header], name: &str) -> Option<&'a Bytes> {
 /// The records of one batch, in the order of their offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumedBatch {
-    /// The partition it came from.
+    /// The batch's partition.
     pub partition: u32,
     /// The offset of the batch's first record. If the consumer starts in the middle of a batch, the first of
     /// `records` has a higher offset.

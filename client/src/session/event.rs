@@ -30,7 +30,7 @@ pub(crate) enum Event<T> {
     Jobs { worker: u32, jobs: Jobs, payload: Bytes },
     /// The broker ended a subscription.
     SubscriptionEnded { subscription: u32, refusal: Refusal },
-    /// The broker holds the requests for this much longer, because of a quota.
+    /// The broker delays the requests for this much longer, because of a quota.
     Paused(Duration),
     /// An error for a request without a reply, such as a batch sent without an ack.
     Complaint(Refusal),
@@ -90,7 +90,7 @@ impl Reply {
         })
     }
 
-    /// Decodes a reply that no record waits for. Apart from the others, because their code would make an
+    /// Decodes a reply that no record waits for. It is a separate function, because this code would make an
     /// acknowledgement slower.
     #[inline(never)]
     fn read_rare(frame: &Frame<'_>) -> Result<Self, SessionError> {

@@ -41,13 +41,14 @@ use crate::error::Refusal;
 use crate::platform::Instant;
 use crate::platform::cold::ColdSort;
 
-/// While a request waits for a quota, the broker says so at least this often.
+/// While a request waits for a quota, the broker repeats its pause notice at least this often.
 const PAUSE_REPEATED_EVERY: Duration = Duration::from_secs(1);
 
-/// Enough for one typical receive.
+/// The size of the input buffer: enough for one typical receive.
 const INPUT_BYTES: usize = 64 << 10;
 
-/// Enough for many small frames. The memory is used again after they are sent.
+/// The size of the buffer for encoding: enough for many small frames. The memory is used again after they are
+/// sent.
 const SCRATCH_BYTES: usize = 4 << 10;
 
 /// The state of one connection. `T` is what the owner of a request gets back with the reply.
@@ -62,7 +63,7 @@ pub(crate) struct Session<T> {
     pending: BTreeMap<u32, Pending<T>>,
     subscriptions: LiteMap<u32, Flow>,
     last_request: u32,
-    /// The request numbers have begun again, so the next one may be in use.
+    /// The request numbers have wrapped around, so the next one may be in use.
     has_wrapped: bool,
     /// Number of requests made, and how many of them `take_output` has returned.
     made: u64,
@@ -341,8 +342,8 @@ impl<T> Session<T> {
         }
     }
 
-    /// Believes a pause only until it is due to be stated again: the broker may end meanwhile, or the quota
-    /// may change.
+    /// Accepts a pause only until the broker must repeat it: the broker may end meanwhile, or the quota may
+    /// change.
     fn take_pause(&mut self, left: Duration) {
         let now = self.last_received;
         self.paused_until = now + left.min(PAUSE_REPEATED_EVERY);
@@ -420,7 +421,7 @@ impl<T> Session<T> {
         };
         if pending.expects != kind {
             let what = format!("{kind:?} instead of {:?}", pending.expects).into();
-            // `end` returns its token.
+            // `end` returns the token of this request.
             self.pending.insert(frame.header.request, pending);
             return Err(SessionError::Unexpected { what });
         }

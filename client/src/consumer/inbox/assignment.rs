@@ -1,4 +1,5 @@
-//! The partitions of a member of a group: they come, are revoked or lost, and their offsets are committed.
+//! The partitions of a member of a group: they are assigned, revoked or lost, and their offsets are
+//! committed.
 //!
 //! Invariants:
 //! - A revoked partition is free only when the application had its chance to finish the records that it got:
@@ -55,7 +56,7 @@ impl Queues {
         self.all.values().map(Queue::in_group).collect()
     }
 
-    /// The application has something to learn before its next record.
+    /// Wakes the application, which must check for an event or an error before its next record.
     pub fn announce(&mut self) {
         self.assignment.has_news = true;
         self.wake_consumer();
@@ -69,7 +70,7 @@ impl Queues {
         self.wake_consumer();
     }
 
-    /// Stops all partitions but these.
+    /// Revokes all partitions except those in `kept`.
     pub fn revoke_all_but(&mut self, kept: &BTreeSet<GroupPartition>, now: Instant) {
         let is_due = |queue: &Queue| queue.revoked_at.is_none() && !kept.contains(&queue.in_group());
         for id in Vec::from_iter(self.all.iter().filter(|(_, queue)| is_due(queue)).map(|(id, _)| *id)) {
@@ -87,8 +88,9 @@ impl Queues {
 
     /// The revoked partitions that can be given back, and whether there are others.
     ///
-    /// An application that has seen the assignment, or commits itself, first gets its turn. A record in its
-    /// hand is waited for until the group loses its patience. Marks are not, because one may never come.
+    /// An application that has seen the assignment, or commits manually, must first get the chance to react.
+    /// A record in process is awaited until the group's rebalance time-out. Marks are awaited only for
+    /// `MARKS_AWAITED_FOR`, because a mark may never come.
     pub fn free(&self, now: Instant) -> (Vec<QueueId>, bool) {
         let commits = self.reading.commits.expect("only members have revoked partitions");
         let is_free = |queue: &Queue| {
@@ -106,7 +108,7 @@ impl Queues {
         (free, has_others)
     }
 
-    /// Forgets partitions that others may read from now on.
+    /// Forgets partitions that other members may read from now on.
     pub fn give_back(&mut self, ids: &[QueueId]) {
         self.assignment.former.retain(|_, (name, _)| name.strong_count() > 0);
         for id in ids {
@@ -120,7 +122,7 @@ impl Queues {
         }
     }
 
-    /// The group has given all partitions to others without asking.
+    /// Drops all partitions, because the group has already given them to other members.
     pub fn lose_all(&mut self) {
         self.give_back(&Vec::from_iter(self.all.keys().copied()));
         self.assignment.resets += 1;
@@ -134,7 +136,7 @@ impl Queues {
         waiting.map(|(id, queue)| (Round { queue: *id, number: queue.round }, queue.name.clone())).collect()
     }
 
-    /// A partition begins at this position, unless something has changed since it was asked for.
+    /// Sets the start position of a partition, unless its round has ended since the position was requested.
     pub fn place(&mut self, round: Round, position: Position, is_committed: bool) {
         if let Some(queue) = self.in_round(round) {
             queue.move_to(position);
@@ -145,14 +147,14 @@ impl Queues {
         }
     }
 
-    /// Whether the application has processed all that it has got.
+    /// Whether the application has processed all records that it has received.
     pub fn is_settled(&self) -> bool {
         self.all.values().all(|queue| queue.progress.first_open().is_none())
     }
 
     // Commits.
 
-    /// The processed offsets that are not committed, of the queues that `is_meant`.
+    /// The processed offsets that are not committed, of the queues that `is_meant` selects.
     pub fn snapshot(&self, is_meant: impl Fn(QueueId) -> bool) -> Snapshot {
         let new = self.all.iter().filter(|(id, queue)| is_meant(**id) && !queue.is_over).filter_map(
             |(id, queue)| {
@@ -163,8 +165,8 @@ impl Queues {
         Snapshot { resets: self.assignment.resets, offsets: new.collect() }
     }
 
-    /// A snapshot of the given offsets, as far as the member has their partitions. The records before them
-    /// are processed.
+    /// A snapshot of the given offsets, for the partitions that the member has. The records before them are
+    /// processed.
     pub fn snapshot_of(&mut self, given: &[(TopicPartition, i64)]) -> Snapshot {
         let mut offsets = Vec::new();
         for (name, offset) in given {
@@ -175,7 +177,8 @@ impl Queues {
         Snapshot { resets: self.assignment.resets, offsets }
     }
 
-    /// Leaves the offsets in a snapshot that may still be committed. False if it had others.
+    /// Removes the offsets that must not be committed any more from a snapshot. Returns false if there were
+    /// any.
     pub fn prune(&self, snapshot: &mut Snapshot) -> bool {
         let (before, is_current) = (snapshot.offsets.len(), snapshot.resets == self.assignment.resets);
         snapshot.offsets.retain(|one| is_current && self.all.contains_key(&one.queue));
@@ -190,21 +193,22 @@ impl Queues {
         }
     }
 
-    /// Whether others read records again that this member has returned, since the last call.
+    /// Whether, since the last call, the member has lost partitions with returned but uncommitted records.
     pub fn take_loss(&mut self) -> bool {
         std::mem::take(&mut self.assignment.has_lost_some)
     }
 
-    /// Whether the application's work since its last transaction is void, because its records come again.
+    /// Whether the application's work since its last transaction must be aborted, because its records are
+    /// delivered again.
     pub fn must_abort(&self) -> bool {
         self.assignment.has_lost_some || self.assignment.is_rewound
     }
 
     // For the application.
 
-    /// The queue that a mark is for. None if `topic` is the name in a record of a deleted topic, because a
-    /// new one has other records at the same offsets. Records cannot have the id of their topic: programs
-    /// build them.
+    /// The queue that a mark is for. `None` if `topic` points to the name in a record of a deleted topic,
+    /// because a new topic has other records at the same offsets. A record cannot have a field for its topic
+    /// id, because applications construct records too.
     pub fn to_mark(&self, topic: &str, partition: u32) -> Option<QueueId> {
         let id = self.find(topic, partition).ok()?;
         let former = self.assignment.former.get(&topic.as_ptr().addr());
@@ -229,12 +233,12 @@ impl Queues {
         }
     }
 
-    /// The records in the application's hand do not count as processed.
+    /// Takes back the records that the application got last, so that they do not count as processed.
     pub fn put_back(&mut self, id: QueueId) {
         self.all.entry(id).and_modify(Queue::put_back);
     }
 
-    /// How often all progress was forgotten.
+    /// How often the progress of all partitions was reset.
     pub fn resets(&self) -> u64 {
         self.assignment.resets
     }
@@ -253,7 +257,7 @@ impl Queues {
         self.changed.notify_all();
     }
 
-    /// The application asks a stream of one partition for more.
+    /// Notes that the application has asked for more records, so it has seen any rewind.
     pub fn note_asked(&mut self) {
         self.assignment.is_rewound = false;
     }
@@ -264,7 +268,7 @@ impl Queues {
     }
 
     /// The next change of the partitions, if the application `wants_events`, or the next failure. With this
-    /// call, it gives up the revoked partitions that it knows of, or cannot know of.
+    /// call, the application gives up the partitions whose revocation it has already seen, or will never see.
     pub fn next_news(&mut self, wants_events: bool) -> Option<Result<ConsumerEvent, AdminError>> {
         self.note_asked();
         for queue in self.all.values_mut().filter(|queue| queue.revoked_at.is_some() && !queue.is_given_up) {

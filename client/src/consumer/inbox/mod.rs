@@ -1,7 +1,7 @@
 //! The state that a consumer's application shares with the driver: a queue of batches for each partition.
 //!
-//! `receiving` is the side of the subscriptions, `taking` that of the application, and `assignment` what a
-//! member of a group adds.
+//! `receiving` has the methods for subscriptions, `taking` those for the application, and `assignment` those
+//! for a member of a group.
 //!
 //! Invariants:
 //! - The bytes queued for a partition plus the credit left of its subscription are at most its share plus one
@@ -50,7 +50,7 @@ pub(crate) struct Reading {
     pub committed: bool,
     /// Whether the application wants to know when it has reached the end of a partition.
     pub end_events: bool,
-    /// For a member of a group.
+    /// How offsets are committed. Only a member of a group has this.
     pub commits: Option<Commits>,
 }
 
@@ -97,9 +97,9 @@ pub(crate) struct Queues {
     ready: VecDeque<QueueId>,
     /// Wakes the consumer.
     waker: Option<Waker>,
-    /// A waker that is called when the lock is free.
+    /// A waker to call after the lock is released.
     due: Option<Waker>,
-    /// How many queues a failure has ended.
+    /// How many queues have ended with a failure.
     over: usize,
     /// Bytes in all queues.
     queued_bytes: usize,
@@ -122,17 +122,18 @@ struct Assignment {
     has_news: bool,
     /// Partitions for the next `Lost` event.
     lost: Vec<TopicPartition>,
-    /// Why the group does not take the member, or does not name its offsets.
+    /// Why the group refuses the member, or does not return its offsets.
     failure: Option<AdminError>,
-    /// Others read records again that this member has returned, because they were not committed in time.
+    /// Other members read records again that this member has returned but has not committed in time.
     has_lost_some: bool,
     /// An aborted transaction has rewound the member, and the application has not asked for records since.
     is_rewound: bool,
     /// The member is about to leave, and gives all partitions back at once then.
     is_stopping: bool,
-    /// The topic ids of partitions that have gone, by the address of the name that their records have.
+    /// The topic ids of partitions that the member has lost or given back. The key is the memory address of
+    /// the topic name in their records.
     former: LiteMap<usize, (Weak<str>, u64)>,
-    /// How often all progress was forgotten. Offsets from before that must not be committed.
+    /// How often the progress of all partitions was reset. Offsets from before a reset must not be committed.
     resets: u64,
 }
 
@@ -149,7 +150,8 @@ impl Inbox {
         Arc::new(Self { reading, changed: Arc::clone(&queues.changed), queues: Lock::new(queues) })
     }
 
-    /// Uses the queues. The application is woken after that, because it takes the lock at once.
+    /// Calls `work` under the lock. The application is woken after the lock is released, because it takes the
+    /// lock at once.
     pub fn with<T>(&self, work: impl FnOnce(&mut Queues) -> T) -> T {
         let mut queues = self.queues.lock();
         let done = work(&mut queues);
@@ -209,7 +211,7 @@ impl Queues {
         self.due = self.waker.take().or(self.due.take());
     }
 
-    /// The application wants nothing more.
+    /// Closes the inbox, because the application wants no more records.
     pub fn close(&mut self) {
         self.is_closed = true;
         while let Some(id) = self.all.keys().next().copied() {
@@ -247,7 +249,7 @@ impl Queues {
         self.all.get(&id)?.offset()
     }
 
-    /// The application goes on at another position, also after a failure.
+    /// Moves a queue to another position, also after a failure.
     pub fn seek(&mut self, id: QueueId, to: Position) {
         let Some(queue) = self.all.get_mut(&id) else { return };
         queue.move_to(to);
@@ -255,7 +257,7 @@ impl Queues {
         self.end_round(id);
     }
 
-    /// A paused queue has no subscription, and so takes no memory.
+    /// Pauses or resumes a queue. A paused queue has no subscription, and so uses no memory.
     pub fn set_paused(&mut self, id: QueueId, is_paused: bool) {
         if self
             .all
@@ -292,7 +294,7 @@ impl Queues {
         self.give_turns();
     }
 
-    /// Lets subscriptions that wait for memory go on, in their order, while half of the memory is free.
+    /// Wakes the subscriptions that wait for memory, in their order, while half of the memory is free.
     fn give_turns(&mut self) {
         while self.queued_bytes + self.turns * limits::TURN_BYTES < self.most_bytes() / 2
             && let Some(id) = self.waiting.pop_front()

@@ -1,4 +1,4 @@
-//! Which of a partition's records the application has processed, and what the group knows of that.
+//! Which of a partition's records the application has processed, and which offset is committed.
 //!
 //! Invariant: [`Progress::processed`] is never after a record that was returned and is not processed, in
 //! whatever order records are marked. Tested by `an_offset_is_processed_when_all_before_it_are`.
@@ -10,9 +10,10 @@ use crate::platform::marks::mutant;
 /// The records of one partition that a member of a group has returned.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    /// If records count only when they are marked: the offsets of those that are not.
+    /// With manual marks: the offsets of the returned records that are not marked yet.
     unmarked: BTreeSet<i64>,
-    /// Otherwise: the first and the last offset of what was returned last. It counts when more is asked for.
+    /// Without manual marks: the first and the last offset of the records that were returned last. They count
+    /// as processed when the application asks for more.
     in_hand: Option<(i64, i64)>,
     /// The offset that this member has stored last.
     committed: Option<i64>,
@@ -21,7 +22,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// The application gets the records with these offsets, which grow.
+    /// Notes that the application gets the records with these offsets, which are in ascending order.
     pub fn returned(&mut self, offsets: impl Iterator<Item = i64>, needs_marks: bool) {
         for offset in offsets {
             if needs_marks {
@@ -33,7 +34,7 @@ impl Progress {
         }
     }
 
-    /// The application asks for more. Returns the first offset of what it had in hand.
+    /// Counts the records that were returned last as processed. Returns the offset of the first one.
     pub fn empty_hand(&mut self) -> Option<i64> {
         self.in_hand.take().map(|(first, _)| first)
     }
@@ -52,7 +53,7 @@ impl Progress {
             self.in_hand.map(|(first, last)| (first.max(next), last)).filter(|(first, last)| first <= last);
     }
 
-    /// The application goes on at `offset`, or at a position whose offset is not known. It gets the records
+    /// The application continues at `offset`, or at a position whose offset is not known. It gets the records
     /// from there on again, and does not want those that it skips.
     pub fn moved(&mut self, offset: Option<i64>) {
         let offset = offset.unwrap_or(i64::MIN);
@@ -77,7 +78,7 @@ impl Progress {
         }
     }
 
-    /// Whether the group has this offset from this member.
+    /// Whether this member has already committed this offset.
     pub fn is_committed(&self, offset: i64) -> bool {
         self.committed == Some(offset)
     }

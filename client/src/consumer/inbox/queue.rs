@@ -43,7 +43,7 @@ pub(super) enum Item {
     Failed(ConsumeError),
 }
 
-/// What the events have said of a partition.
+/// The last event that the application has got about a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Announced {
     Nothing,
@@ -63,10 +63,10 @@ pub(super) enum Turn {
 pub(super) struct Queue {
     pub name: TopicPartition,
     pub topic_id: u64,
-    /// Wakes its subscription.
+    /// Wakes the subscription of this queue.
     pub changed: Arc<Notify>,
     pub round: u64,
-    /// Where the application goes on. `None` until the group's offset is known.
+    /// Where the application continues. `None` until the group's offset is known.
     pub position: Option<Position>,
     /// Records are dropped up to the first one with this timestamp or a later one.
     pub not_before_ms: Option<i64>,
@@ -80,17 +80,17 @@ pub(super) struct Queue {
     pub is_paused: bool,
     /// The round before this one has failed, so the subscription waits before it begins.
     pub is_retry: bool,
-    /// A failure has ended it, until the next seek.
+    /// A failure has stopped the queue until the next seek.
     pub is_over: bool,
-    /// A stream of its own reads it.
+    /// A partition stream reads this queue instead of the consumer.
     pub is_split: bool,
-    /// Wakes that stream.
+    /// Wakes the partition stream.
     pub waker: Option<Waker>,
     pub progress: Progress,
     pub announced: Announced,
-    /// Since when the group wants it back.
+    /// When the group revoked the partition.
     pub revoked_at: Option<Instant>,
-    /// The application has asked for more since it could learn of that.
+    /// The application has asked for more records after it could see the revocation.
     pub is_given_up: bool,
 }
 
@@ -133,12 +133,12 @@ impl Queue {
         }
     }
 
-    /// The offset to commit. While it looks for a time there is none, because an offset cannot say that.
+    /// The offset to commit. `None` while the queue seeks a timestamp, because an offset cannot express that.
     pub fn processed(&self) -> Option<i64> {
         Some(self.progress.processed(self.offset().filter(|_| self.not_before_ms.is_none())?))
     }
 
-    /// The application goes on at this position.
+    /// Sets the position at which the application continues.
     pub fn move_to(&mut self, position: Position) {
         self.position = Some(position);
         self.not_before_ms = match position {
@@ -148,7 +148,7 @@ impl Queue {
         self.progress.moved(self.offset());
     }
 
-    /// Takes back the records in the application's hand, so that they are returned again.
+    /// Takes back the records that the application got last, so that they are returned again.
     pub fn put_back(&mut self) {
         if let Some(first) = self.progress.empty_hand() {
             self.move_to(Position::Offset(first));

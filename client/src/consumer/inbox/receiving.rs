@@ -45,15 +45,15 @@ impl Queues {
     pub fn located(&mut self, round: Round, offset: i64) {
         self.has_reported_error = false;
         if let Some(queue) = self.in_round(round).filter(|queue| queue.offset().is_none()) {
-            // Only that is waited for, and the tasks of a member would look at all queues each time.
+            // Tasks wait only for a resolved `End`. Each notification makes a member's tasks scan all queues.
             if queue.position.replace(Position::Offset(offset)) == Some(Position::End) {
                 self.changed.notify_all();
             }
         }
     }
 
-    /// The position of a queue is not in the log. The offset that it gets instead must outlast this round:
-    /// another look for the end would skip the records until then.
+    /// Replaces a position that is not in the log. The new position must remain after this round: a second
+    /// look-up of the end would skip the records in between.
     pub fn reset(&mut self, round: Round, to: Position) {
         if let Some(queue) = self.in_round(round).filter(|queue| queue.items.is_empty()) {
             queue.position = Some(to);
@@ -123,7 +123,7 @@ impl Queues {
         !self.waiting.is_empty()
     }
 
-    /// Whether a subscription that needs memory may go on. If not, it is woken when it may.
+    /// Whether a subscription that needs memory may continue. If not, it is woken when its turn comes.
     pub fn has_turn(&mut self, round: Round) -> bool {
         if let Some(queue) = self.in_round(round).filter(|queue| queue.turn == Turn::Unneeded) {
             queue.turn = Turn::Awaited;
@@ -133,7 +133,7 @@ impl Queues {
         self.in_round(round).is_some_and(|queue| queue.turn == Turn::Given)
     }
 
-    /// A queue has got items.
+    /// Wakes the reader of a queue that has new items.
     fn list(&mut self, id: QueueId) {
         let Some(queue) = self.all.get_mut(&id) else { return };
         if queue.is_split {

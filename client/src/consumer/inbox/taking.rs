@@ -27,7 +27,7 @@ pub(crate) enum Interruption {
     /// A partition ends at this offset for now.
     End(TopicPartition, i64),
     Error(ConsumeError),
-    /// The group has something to say: see [`Queues::next_news`].
+    /// An event or an error of the group may be pending: see [`Queues::next_news`].
     News,
     /// No partition can return anything more.
     Over,
@@ -136,8 +136,8 @@ impl Queues {
         }
     }
 
-    /// The application gets the records with these offsets, and goes on at `next`. False if their round has
-    /// ended: then it must not get them.
+    /// Notes that the application gets the records with these offsets, and continues at `next`. Returns false
+    /// if their round has ended: then the application must not get them.
     pub fn hand_out(&mut self, round: Round, offsets: impl Iterator<Item = i64>, next: i64) -> bool {
         let commits = self.reading.commits;
         let Some(queue) = self.in_round(round) else { return false };

@@ -13,7 +13,7 @@ fn received(bytes: usize) -> Vec<Received> {
     vec![Received { header: BatchHeader::parse(&bytes).expect("a whole batch"), bytes }]
 }
 
-/// Queues for so many partitions, and the first round of each.
+/// Queues for this many partitions, and the first round of each.
 fn queues(partitions: u32) -> (Queues, Vec<Round>) {
     let mut queues = Queues::default();
     let mut add =

@@ -92,7 +92,7 @@ async fn run_timers(timers: Arc<Timers>) {
         };
         let mut spare = SPARE_WAKE_UPS.map(Timer::new);
         for timer in &mut spare {
-            // Only once, because each poll sets a further timer.
+            // Polls the timer only once, because each poll sets a further timer.
             let _pending = Pin::new(timer).poll(&mut Context::from_waker(Waker::noop()));
         }
         drop(select(pin!(changed), Timer::new(pause)).await);

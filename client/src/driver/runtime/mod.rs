@@ -58,7 +58,7 @@ pub enum Driver {
     Thread,
     /// As a task of the tokio runtime in which `connect` is called, without another thread.
     ///
-    /// This holds on a current-thread runtime, on a `LocalRuntime`, and in a `LocalSet` of either. On a
+    /// That is true on a current-thread runtime, on a `LocalRuntime`, and in a `LocalSet` of either. On a
     /// multi-threaded runtime the driver runs on one of the worker threads. There, use the client from
     /// spawned tasks: the root future of `#[tokio::main]` runs on a thread of its own. The client works only
     /// while the runtime runs. The runtime needs its I/O driver and its time driver, as `enable_all` gives

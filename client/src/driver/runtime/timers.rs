@@ -23,7 +23,7 @@ pub(crate) struct Timers {
 #[derive(Default)]
 struct State {
     last_id: u64,
-    /// By deadline; equal deadlines in the order in which they were set.
+    /// The waiting tasks, sorted by deadline. Equal deadlines are in the order in which they were set.
     waiting: BTreeMap<(Instant, u64), Waker>,
     ended: bool,
 }

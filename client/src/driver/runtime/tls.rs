@@ -19,7 +19,8 @@ pub(crate) struct TlsTransport<T> {
     session: Lock<Session>,
     /// The rest of the connection's output. `None`: the socket has taken all of it.
     unsent: Lock<Option<Vec<Bytes>>>,
-    /// Why the handshake has failed. The connection ends when the broker was sent the alert, for its log.
+    /// Why the handshake has failed. The connection ends only after the TLS alert is sent, so that the broker
+    /// can log the reason.
     failure: Lock<Option<io::Error>>,
     received: Notify,
 }

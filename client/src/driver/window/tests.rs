@@ -154,7 +154,7 @@ impl Log {
 
 /// A broker that refuses at random and answers out of order, and connections that are lost at random. The
 /// broker still takes the batches that a lost connection had brought, at any later time. Its answers to them
-/// are lost. After some time, all that ends, and each batch must get its result without being given up.
+/// are lost. After some time, the faults end, and each batch must get its result without being given up.
 fn refuse_and_lose_at_random(rounds: u32) {
     const BATCHES: u32 = 40;
     const FAULTY_STEPS: u32 = 100;

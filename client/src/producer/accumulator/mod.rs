@@ -53,7 +53,7 @@ pub(crate) struct ProducerSettings {
     pub identity: Identity,
     pub failures: Arc<Failures>,
     pub rules: Option<TopicRules>,
-    /// With this, `buffer_bytes` is the limit for several topics together.
+    /// A budget that several topics share. If it is set, `buffer_bytes` limits them together.
     pub budget: Option<Arc<SharedBudget>>,
     pub polled: Option<Polled>,
 }
@@ -65,8 +65,9 @@ pub(crate) struct Accumulator {
     /// The topic's id; a topic created later with the same name has another one.
     pub topic_id: u64,
     pub settings: ProducerSettings,
-    /// The largest batch that the broker accepts for this topic, compressed as it is sent. It never falls:
-    /// the broker refuses the batches that wait already, and they are split then.
+    /// The largest batch that the broker accepts for this topic, compressed as it is sent. It never
+    /// decreases: if the topic's limit is lowered, the broker refuses the waiting batches, and they are split
+    /// then.
     max_batch_bytes: AtomicUsize,
     counters: Counters,
     is_outdated: AtomicBool,
@@ -118,7 +119,7 @@ struct Queue {
     refusing: bool,
     /// The partition was opened once, so the value of `refusing` is known.
     known: bool,
-    /// The number of the last record that was admitted to it.
+    /// The number of the last record that was admitted to this partition.
     last_admitted: u64,
     /// The sequence number of the next record, if the producer has a name.
     next_sequence: i32,
@@ -135,9 +136,9 @@ struct Filling {
     opened_at: Instant,
     /// Holds a record with a key or a partition, so the batch cannot move to another partition.
     bound: bool,
-    /// The offset that its first record must get.
+    /// The offset that the batch's first record must get.
     at_offset: Option<i64>,
-    /// The number of its first record.
+    /// The number of the batch's first record.
     first_admitted: u64,
 }
 
@@ -152,14 +153,14 @@ pub(crate) struct Batch {
     pub records: u32,
     /// When the first record of the batch was admitted.
     pub opened_at: Instant,
-    /// The offset that its first record must get.
+    /// The offset that the batch's first record must get.
     pub at_offset: Option<i64>,
     /// The records, until the batch is encoded.
     pub builder: BatchBuilder,
     /// True as soon as the batch may have been sent.
     pub sent: bool,
     completed: bool,
-    /// If it is a part of a batch: how many parts are not complete. The last one frees the budget.
+    /// For a part of a split batch: how many parts are not complete. The last one frees the budget.
     parts_left: Option<Arc<AtomicUsize>>,
 }
 
@@ -230,7 +231,7 @@ impl Accumulator {
         self.lock().partitions.len() as u32
     }
 
-    /// The topic has more partitions now.
+    /// Adds the state for the topic's new partitions.
     pub fn grow(&self, partitions: u32) {
         let mut state = self.lock();
         let count = state.partitions.len().max(partitions as usize);
@@ -241,7 +242,7 @@ impl Accumulator {
         self.max_batch_bytes.load(Ordering::Relaxed)
     }
 
-    /// The topic has these limits now.
+    /// Applies the topic's current limits for batches.
     pub fn limit_batches(&self, limits: BatchLimits) {
         self.max_batch_bytes.fetch_max(limits.sent, Ordering::Relaxed);
         self.lock().batch_bytes = self.settings.batch_bytes.min(limits.before(self.settings.compression));
@@ -584,7 +585,8 @@ impl State {
         self.mark_dirty(partition);
     }
 
-    /// Closes the open batch, unless its records and the next one all break the topic's rules, or all do not.
+    /// Closes the open batch if needed, so that records that break the topic's rules never share a batch with
+    /// valid records.
     fn separate(&mut self, partition: u32, breaks_rules: bool) {
         let queue = &mut self.partitions[partition as usize];
         if std::mem::replace(&mut queue.breaks_rules, breaks_rules) != breaks_rules && queue.open.is_some() {
@@ -720,7 +722,7 @@ impl Batch {
         }
     }
 
-    /// Whether a broker that refuses it as too large may accept its parts.
+    /// Whether the batch can be split after a broker has refused it as too large.
     pub fn may_be_split(&self) -> bool {
         self.records > 1 && !self.completed
     }

@@ -13,10 +13,10 @@ use rustix::io::Errno;
 pub(super) const EVENTS_AT_ONCE: usize = 64;
 /// The limit of a wait is rounded up to a multiple of this.
 pub(super) const RESOLUTION: Duration = Duration::from_millis(1);
-/// The token of the doorbell. Both of its halves are no valid number of a client or a descriptor.
+/// The token of the doorbell. Neither of its halves is a valid number of a client or a descriptor.
 const DOORBELL: u64 = u64::MAX;
 
-/// All its descriptors are edge-triggered.
+/// An epoll set with a doorbell. All its descriptors are edge-triggered.
 pub(super) struct Epoll {
     set: OwnedFd,
     doorbell: OwnedFd,

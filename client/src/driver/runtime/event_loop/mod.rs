@@ -55,10 +55,11 @@ pub(crate) struct EventLoop {
     timer: OwnedFd,
     sockets: Lock<LiteMap<RawFd, Watched>>,
     takes_callers: AtomicBool,
-    /// How often the driver was polled, and when `poll_for` last ended without that.
+    /// How often the driver was polled, and when `poll_for` last returned without polling it.
     polls: AtomicU64,
     idle_at: Lock<Option<Instant>>,
-    /// A child process has the same descriptors, and must not take their events.
+    /// The id of the owning process. A child process has the same descriptors, and must not take their
+    /// events.
     process: u32,
 }
 
@@ -66,14 +67,15 @@ type Watched = (Arc<socket2::Socket>, Arc<Readiness>);
 
 #[derive(Default)]
 struct Polled {
-    /// `None` before the start and after the end.
+    /// The driver's future. `None` before its start and after its end.
     future: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
     /// When the timer expires.
     armed: Option<Instant>,
 }
 
 impl EventLoop {
-    /// With `thread`, it gets a background thread. One that is not shared does all the work.
+    /// Creates an event loop, with a background thread if `thread` is set. A thread that is not shared does
+    /// all the work.
     pub(super) fn new(timers: Arc<Timers>, thread: Option<Sharing>) -> io::Result<Arc<EventLoop>> {
         let turns = Arc::new(Turns::new(thread.is_some())?);
         let event_loop = Arc::new(EventLoop {
@@ -124,7 +126,7 @@ impl EventLoop {
             let sockets = self.sockets.lock();
             let descriptors = sockets.values().map(|(socket, _)| socket.as_fd()).chain([self.timer.as_fd()]);
             self.turns.change_seat(seat, &Vec::from_iter(descriptors));
-            // The earlier thread drops the events and the wake-up that it has got meanwhile.
+            // Wakes all tasks, because the old thread drops the events and the wake-up that it got meanwhile.
             sockets.values().for_each(|(_, readiness)| readiness.notify());
             self.waker.wake_by_ref();
             self.turns.schedule();
@@ -152,7 +154,7 @@ impl EventLoop {
         let mut ready = [0; EVENTS_AT_ONCE];
         let Some(mut count) = self.turns.wait(&mut ready, limit, is_woken) else {
             if !self.has_thread() {
-                // The thread that waits there may leave, and no other one would take its place.
+                // The thread that waits in epoll may return, and then this one must take its place.
                 thread::park_timeout(limit.map_or(RESOLUTION, |limit| limit.min(RESOLUTION)));
             }
             return !self.has_thread();
@@ -181,7 +183,7 @@ impl EventLoop {
         self.wait(Some(limit), || false);
         if limit.is_zero() && self.polls.load(Ordering::Relaxed) == polls {
             // An application that only spins would keep the kernel's workers from its CPU for a time slice,
-            // and a synced write on this machine needs them (decision 0008).
+            // and an fsync on this machine needs them (decision 0008).
             if self.idle_at.lock().is_some_and(|at| begun - at < SPINS_WITHIN) {
                 thread::yield_now();
             }
@@ -215,7 +217,7 @@ impl EventLoop {
             *future = None;
             return self.turns.end();
         }
-        // A timer that is too early stays, because most deadlines are removed before they are due.
+        // A timer that fires too early is not reset, because most deadlines are removed before they are due.
         if let NextCheck::At(deadline) = self.timers.fire()
             && armed.is_none_or(|armed| deadline < armed || armed <= now())
         {
@@ -231,7 +233,7 @@ impl EventLoop {
 
 impl Served for EventLoop {
     fn serve(&self, ready: Option<RawFd>) {
-        // Only clients without callbacks take callers.
+        // Wake-ups are delayed only if application threads may run the driver, so never with callbacks.
         if self.takes_callers.load(Ordering::SeqCst) {
             background::hold()
         } else {

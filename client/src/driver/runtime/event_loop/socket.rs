@@ -134,7 +134,8 @@ async fn receive(socket: Arc<Socket>, transport: Arc<impl Transport>) {
     }
 }
 
-/// A caller can then return with its first records, and leave a long stream to the background thread.
+/// Yields once. A calling thread can then return with its first records, and leave a long stream to the
+/// background thread.
 async fn let_others_run() {
     let mut has_waited = false;
     poll_fn(|context| {
@@ -150,7 +151,7 @@ async fn let_others_run() {
 async fn send(socket: &Socket, transport: &impl Transport) {
     let mut output = Vec::new();
     while transport.take_output(&mut output).await {
-        // The application may not ignore SIGPIPE.
+        // `MSG_NOSIGNAL` is needed, because the application might not ignore SIGPIPE.
         let sent = gather(&mut output, |context, slices| {
             socket
                 .poll(WRITING, context, || socket.inner.send_vectored_with_flags(slices, libc::MSG_NOSIGNAL))

@@ -1,8 +1,8 @@
 //! The background threads of clients.
 //!
 //! More threads than CPUs would only take turns, with a switch for each reply. So further clients share the
-//! threads that there are. A thread inherits the CPUs of its creator, and is shared only by clients from
-//! threads with the same CPUs. It ends with its last client.
+//! existing threads. A thread inherits the CPUs of its creator, and is shared only by clients from threads
+//! with the same CPUs. It ends with its last client.
 
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,7 +24,7 @@ type Origin = (u32, CpuSet);
 
 /// A client, as its thread uses it.
 pub(super) trait Served: Send + Sync {
-    /// One of its descriptors has an event. `None`: its tasks were woken.
+    /// Handles an event of the descriptor `ready`. `None` means that the client's tasks were woken.
     fn serve(&self, ready: Option<RawFd>);
 }
 
@@ -109,7 +109,7 @@ impl Seat {
 }
 
 impl Worker {
-    /// Changes the state, and makes the thread look at it.
+    /// Changes the state, and wakes the thread to check it.
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = lock(&self.state);
         let (result, was_asleep) = (change(&mut state), mem::take(&mut state.is_asleep));
@@ -152,7 +152,7 @@ impl Worker {
         client.inspect(|client| client.serve(ready));
     }
 
-    /// False: it has got a client meanwhile.
+    /// Removes this thread from the shared ones. Returns false if it has got a client meanwhile.
     fn retire(self: &Arc<Self>) -> bool {
         let mut shared = lock(&SHARED);
         let is_unused = lock(&self.state).clients.is_empty();

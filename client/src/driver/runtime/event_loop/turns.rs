@@ -30,7 +30,8 @@ pub(super) struct Turns {
     callers: Epoll,
     has_waiter: AtomicBool,
     pub has_thread: bool,
-    /// `None` without a thread, and after the end.
+    /// The client's place on its background thread. `None` without such a thread, and after the driver has
+    /// ended.
     seat: Lock<Option<Seat>>,
 }
 
@@ -74,7 +75,8 @@ impl Turns {
         self.seat.lock().as_ref().map_or(Ok(()), |seat| seat.watch(descriptor))
     }
 
-    /// True: this thread must call [`run`](Self::run). Until then, wake-ups wake no other thread.
+    /// Tries to become the thread that runs the driver. If this returns true, the thread must call
+    /// [`run`](Self::run). Until then, wake-ups wake no other thread.
     pub fn enter(&self) -> bool {
         self.state.fetch_or(RUNNING, SeqCst) & RUNNING == 0
     }
@@ -99,7 +101,8 @@ impl Turns {
         }
     }
 
-    /// Waits for events as a caller, and returns their number. `None`: another caller does.
+    /// Waits for events as a caller, and returns their number. Returns `None` if another caller is already
+    /// waiting.
     pub fn wait(
         &self,
         ready: &mut [u64; EVENTS_AT_ONCE],
@@ -115,7 +118,7 @@ impl Turns {
         Some(count)
     }
 
-    /// The events that a full [`wait`](Self::wait) has left.
+    /// Takes the events that did not fit into the buffer of a [`wait`](Self::wait).
     pub fn take_ready(&self, ready: &mut [u64; EVENTS_AT_ONCE]) -> usize {
         // If another caller waits by now, it gets them.
         self.wait(ready, None, || true).unwrap_or(0)
