@@ -16,7 +16,7 @@ use crate::sasl::credential::{Credential, Hash, ROUNDS};
 
 /// All keys and their values.
 pub type Entries = BTreeMap<String, String>;
-/// A key and its new value. `None` removes it.
+/// A key and its new value. `None` removes the key.
 pub type Change = (String, Option<String>);
 
 /// What an entry is about.
@@ -68,7 +68,7 @@ impl fmt::Display for Key {
     }
 }
 
-/// What the entries say.
+/// The users, ACLs and quotas that the entries define.
 #[derive(Debug, Default)]
 pub struct Access {
     /// The credentials, by user.

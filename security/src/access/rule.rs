@@ -13,7 +13,7 @@ pub const CLUSTER_NAME: &str = "kafka-cluster";
 /// A resource of the kind topic whose name begins with this is a subject of the schema registry.
 pub const SUBJECT_PREFIX: &str = "subject:";
 
-/// Who a client is.
+/// The identity of a client: its user and its groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Principal {
     /// The name after `User:`.
@@ -44,7 +44,7 @@ impl Principal {
         }
     }
 
-    /// `User:NAME` or `Group:NAME` for what people type: a name alone is that of a user.
+    /// Converts typed input to `User:NAME` or `Group:NAME`. A name without a prefix is a user.
     pub fn typed(text: &str) -> String {
         match text.trim().split_once(':') {
             Some((kind, name)) if kind.eq_ignore_ascii_case("user") => format!("User:{}", name.trim()),
@@ -60,7 +60,7 @@ impl fmt::Display for Principal {
     }
 }
 
-/// What a client uses.
+/// A resource that a client uses: its kind and its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resource<'a>(pub ResourceKind, pub &'a str);
 
@@ -135,7 +135,8 @@ impl Rule {
         }
     }
 
-    /// Whether the ACL is about this client. Addresses are compared, because they have several spellings.
+    /// Whether the ACL applies to this client. Addresses are compared as values, because one address has
+    /// several spellings.
     pub(super) fn is_for(&self, principal: &Principal, address: IpAddr) -> bool {
         let may_be_member = principal.has_unknown_groups
             && self.permission == Permission::Deny
@@ -145,7 +146,7 @@ impl Rule {
     }
 
     /// Checks that the principal and the host of a new ACL can be those of a client. Stored ACLs need not
-    /// pass this, because earlier versions have taken any text.
+    /// pass this, because earlier versions accepted any text.
     ///
     /// # Errors
     /// Why the ACL would never decide anything.
@@ -164,7 +165,7 @@ impl Rule {
     /// Checks the form of a new or a stored ACL.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// What is wrong with the ACL.
     pub fn check(&self) -> Result<(), String> {
         if self.name.is_empty() {
             return Err("the resource of a rule needs a name".to_owned());

@@ -15,7 +15,7 @@ pub struct Rules {
     prefix_lengths: BTreeSet<usize>,
 }
 
-/// What the ACLs say about an operation of a client.
+/// The result of checking an operation of a client against the ACLs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision<'a> {
     /// This ACL decides.
@@ -45,15 +45,15 @@ impl Rules {
         self.by_name.values().flatten()
     }
 
-    /// An ACL that denies wins over all that allow. Among those that allow, one with the exact name comes
-    /// first.
+    /// Finds the deciding ACL. An ACL that denies wins over all that allow. Among those that allow, one with
+    /// the exact name comes first.
     pub fn decide(
         &self,
         (principal, address): (&Principal, IpAddr),
         operation: Operation,
         Resource(kind, name): Resource<'_>,
     ) -> Decision<'_> {
-        // An ACL for the topics that begin with `sub` does not apply to all subjects.
+        // A prefix shorter than `subject:`, such as `sub`, is for topics and must not match subjects.
         let is_subject = kind == ResourceKind::Topic && name.starts_with(SUBJECT_PREFIX);
         let shortest = if is_subject { SUBJECT_PREFIX.len() } else { 0 };
         let prefixes =

@@ -41,7 +41,7 @@ macro_rules! words {
     )*};
 }
 
-/// People write `describe-configs`, `DESCRIBE_CONFIGS` and `DescribeConfigs`.
+/// Normalizes a word, so that `describe-configs`, `DESCRIBE_CONFIGS` and `DescribeConfigs` are equal.
 fn letters(word: &str) -> String {
     word.replace(['-', '_', ' '], "").to_lowercase()
 }
@@ -64,7 +64,7 @@ words! {
         DescribeTokens = 14 "describe-tokens",
         TwoPhaseCommit = 15 "two-phase-commit",
     }
-    /// What an ACL is about. ACLs for the last two are stored, and no request needs them.
+    /// The kind of resource in an ACL. ACLs for the last two are stored, and no request needs them.
     ResourceKind {
         Topic = 2 "topic",
         Group = 3 "group",
@@ -78,7 +78,7 @@ words! {
         Literal = 3 "literal",
         Prefixed = 4 "prefixed",
     }
-    /// What an ACL says.
+    /// Whether an ACL allows or denies.
     Permission {
         Deny = 2 "deny",
         Allow = 3 "allow",

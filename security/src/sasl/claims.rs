@@ -10,7 +10,8 @@ use crate::tls::certificate::Thumbprint;
 /// The clocks of the issuer and of the broker may differ by this much.
 const TOLERANCE_MS: i64 = 30_000;
 
-/// What a token must say. In the name of a claim, dots lead into objects, as in `realm_access.roles`.
+/// The claims that a token must have. In the name of a claim, dots lead into objects, as in
+/// `realm_access.roles`.
 #[derive(Clone, Debug, Default)]
 pub struct Expected {
     /// The token's `iss`.
@@ -27,7 +28,7 @@ pub struct Expected {
     pub takes_id_tokens: bool,
 }
 
-/// What a valid token says.
+/// The claims of a valid token.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Claims {
     /// The token's user.
@@ -66,8 +67,8 @@ impl Expected {
         Ok(Claims { user, groups, has_unknown_groups, valid_ms: valid_ms.max(1_000) as u64, bound_to })
     }
 
-    /// An issuer signs all kinds of tokens with the same key, and often for the same audience (RFC 8725,
-    /// 3.12).
+    /// Checks the kind of the token. An issuer signs all kinds of tokens with the same key, and often for the
+    /// same audience (RFC 8725, 3.12).
     fn check_kind(&self, claims: &Value) -> Result<(), SaslError> {
         // Keycloak has the kind in `typ`, and Cognito in `token_use`.
         let is = |kind: &str| {
@@ -128,7 +129,8 @@ fn strings(claim: &Value) -> Vec<String> {
     values(claim).iter().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
-/// A dot leads into an object. It may also be a part of a name, as in `kubernetes.io.namespace`.
+/// Finds a claim by its path. A dot leads into an object, but may also be a part of a name, as in
+/// `kubernetes.io.namespace`.
 fn find<'a>(claims: &'a Value, path: &str) -> Option<&'a Value> {
     let inside = |(dot, _)| find(claims.get(&path[..dot])?, &path[dot + 1..]);
     claims.get(path).filter(|claim| !claim.is_null()).or_else(|| path.match_indices('.').find_map(inside))
@@ -141,7 +143,7 @@ fn groups_in(claims: &Value, name: &str) -> (Vec<String>, bool) {
     let has_groups = claims["hasgroups"] == true || claims["hasgroups"] == "true";
     match find(claims, name) {
         None => (Vec::new(), is_elsewhere || has_groups && name == "groups"),
-        // The names of other groups may have spaces.
+        // Only scopes are split at spaces, because the names of other groups may contain spaces.
         Some(Value::String(scopes)) if ["scope", "scp"].contains(&name) => {
             (scopes.split_whitespace().map(str::to_owned).collect(), is_elsewhere)
         }

@@ -9,7 +9,7 @@ use ring::{digest, hmac, pbkdf2, rand};
 use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq;
 
-/// How often a password may be hashed, as in Kafka. The first number is the usual one.
+/// The allowed iteration counts for hashing a password, as in Kafka. The first number is the usual one.
 pub const ROUNDS: RangeInclusive<u32> = 4_096..=16_384;
 
 /// The hash function of SCRAM.
@@ -23,7 +23,7 @@ pub enum Hash {
 }
 
 impl Hash {
-    /// Both.
+    /// Both hash functions.
     pub const ALL: [Hash; 2] = [Hash::Sha256, Hash::Sha512];
 
     fn algorithms(self) -> (hmac::Algorithm, pbkdf2::Algorithm) {
@@ -119,9 +119,9 @@ impl Credential {
         Credential { rounds, salt: Secret(salt.to_vec()), keys }
     }
 
-    /// Creates a credential for a user that does not exist. It has the same salt at each try, like a real
-    /// one. Tools differ in their salts and rounds, so it has the form of the credential that `like` picks
-    /// for a number.
+    /// Creates a credential for a user that does not exist. It has the same salt at each attempt, like a real
+    /// one. Tools differ in their salts and rounds, so it copies the form of a real credential, which `like`
+    /// picks by a pseudo-random number.
     pub fn of_unknown<'a>(
         hash: Hash,
         user: &str,
@@ -137,7 +137,7 @@ impl Credential {
         salt.truncate(like.salt.0.len());
         let is_letter = |byte: &u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
         let salt = match &like.salt.0[..] {
-            // Java's tools write 130 random bits in base 36. With 26 letters, the first two are almost fixed.
+            // Java's tools write 130 random bits in base 36. With 26 digits, the first two are almost fixed.
             [b'1', rest @ ..] if rest.len() == 25 && rest.iter().all(is_letter) => {
                 [&[b'1', b"0123456789abcdefghijklmn"[usize::from(seed[31] % 24)]], &usual.salt.0[1..]]
                     .concat()
@@ -152,7 +152,8 @@ impl Credential {
         Credential { rounds: *ROUNDS.start(), salt: Secret(salt.into_bytes()), keys: Vec::new() }
     }
 
-    /// Accepts the password of `old` too, for some time. SCRAM shows one salt, so both must have the same.
+    /// Accepts the password of `old` too, for some time. SCRAM sends one salt, so both credentials must have
+    /// the same salt.
     pub fn keep_old(&mut self, old: &Credential, until_ms: i64) {
         self.keys.extend(old.keys.first().map(|keys| Keys { until_ms: Some(until_ms), ..keys.clone() }));
     }
@@ -163,7 +164,8 @@ impl Credential {
         self.find(now_ms, |_| stored.0.clone()).is_some()
     }
 
-    /// The valid keys for which `compute` returns the stored key that it gets.
+    /// Finds the unexpired keys whose stored key matches: `compute` gets the stored key, and must return the
+    /// same bytes.
     pub(super) fn find(&self, now_ms: i64, compute: impl Fn(&[u8]) -> Vec<u8>) -> Option<&Keys> {
         let mut valid = self.keys.iter().filter(|keys| keys.until_ms.is_none_or(|until| now_ms < until));
         valid.find(|keys| compute(&keys.stored.0).ct_eq(&keys.stored.0).into())
@@ -173,7 +175,7 @@ impl Credential {
 /// The password or token in the contents of a file, without what editors and `echo` add.
 ///
 /// # Errors
-/// If the file has not exactly one line.
+/// If the file does not have exactly one line.
 pub fn read_secret(file: &[u8]) -> Result<&str, &'static str> {
     let text =
         str::from_utf8(file).ok().filter(|text| !text.contains('\0')).ok_or("it is not text in UTF-8")?;

@@ -19,7 +19,7 @@ const UNCOMPRESSED: u8 = 4;
 const MALFORMED: SaslError = SaslError("the token is not a signed JWT");
 const UNKNOWN_ALGORITHM: SaslError =
     SaslError("the algorithm of the token is not supported; let the issuer sign with RSA, ECDSA or Ed25519");
-/// The issuer may have a new key.
+/// The token names a key that is not in the set. The issuer may have a new key.
 pub const UNKNOWN_KEY: SaslError = SaslError("the key of the token is not in the JWKS");
 /// No key of the set has signed the token.
 pub const WRONG_SIGNATURE: SaslError =
@@ -70,7 +70,7 @@ impl KeySet {
     /// Reads a JWKS.
     ///
     /// # Errors
-    /// If it has no public key for signatures.
+    /// If the JWKS has no public key for signatures.
     pub fn read(file: &[u8]) -> Result<KeySet, String> {
         KeySet::read_or_empty(file)
             .and_then(|set| if set.keys.is_empty() { Err(NO_KEY.to_owned()) } else { Ok(set) })
@@ -79,7 +79,7 @@ impl KeySet {
     /// Reads a JWKS that replaces another one. With an empty list, an issuer withdraws all its keys.
     ///
     /// # Errors
-    /// If it has keys, and none of them is a public key for signatures.
+    /// If the JWKS has keys, and none of them is a public key for signatures.
     pub fn read_or_empty(file: &[u8]) -> Result<KeySet, String> {
         let file = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
         let Jwks { keys } =
@@ -146,8 +146,8 @@ impl Algorithm {
 }
 
 impl Key {
-    /// `None` for a key that is not understood, or not for signatures. The other keys stay valid (RFC 7517,
-    /// 5).
+    /// Reads one key. `None` for a key that is not understood, or not for signatures. The other keys stay
+    /// valid (RFC 7517, 5).
     fn read(mut key: Value) -> Option<Key> {
         key.as_object_mut()?.retain(|_, field| !field.is_null());
         let key: Key = serde_json::from_value(key).ok()?;

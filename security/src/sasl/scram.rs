@@ -25,7 +25,7 @@ fn xor(one: &[u8], other: &[u8]) -> Vec<u8> {
 /// A broker that waits for the proof.
 #[derive(Debug)]
 pub struct Server {
-    /// Who the client says it is.
+    /// The user that the client claims to be.
     pub user: String,
     hash: Hash,
     credential: Credential,
@@ -109,7 +109,7 @@ impl Client {
         format!("n,,{}", self.bare)
     }
 
-    /// Returns the proof, and the answer to it with which the broker shows that it has the credential.
+    /// Returns the proof, and the reply that the broker must send to prove that it has the credential.
     ///
     /// # Errors
     /// If the challenge is invalid, or would make the password easy to guess.

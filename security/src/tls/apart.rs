@@ -15,7 +15,7 @@ use rustls::{CertificateError, Error, RootCertStore};
 
 use crate::platform::marks::mutant;
 
-/// Whether the store has this CA. One that was issued again, or cross-signed, keeps its name and its key.
+/// Whether the store has this CA. A CA that was issued again, or cross-signed, keeps its name and its key.
 pub(super) fn contains(store: &RootCertStore, ca: &TrustAnchor<'_>) -> bool {
     let is_same = |one: &TrustAnchor<'_>| {
         one.subject == ca.subject && one.subject_public_key_info == ca.subject_public_key_info
@@ -23,7 +23,7 @@ pub(super) fn contains(store: &RootCertStore, ca: &TrustAnchor<'_>) -> bool {
     store.roots.iter().any(is_same)
 }
 
-/// The intermediates that are no CA of the store.
+/// The intermediates that are not CAs of the store.
 fn without<'a>(chain: &[CertificateDer<'a>], store: &RootCertStore) -> Vec<CertificateDer<'a>> {
     let is_other = |certificate: &&CertificateDer<'a>| {
         let mut read = RootCertStore::empty();

@@ -42,7 +42,7 @@ impl SignatureVerificationAlgorithm for ByPlaceholder {
 /// file; it must not decide whether another side is trusted.
 ///
 /// # Errors
-/// Why that client would refuse it. The names of hosts are not compared.
+/// Why that client would refuse the chain. The names of hosts are not compared.
 pub fn verify(own: &Identity, last: &Link, now_ms: i64) -> Result<(), TlsError> {
     let root = TrustAnchor {
         subject: last.issuer_contents().to_vec().into(),

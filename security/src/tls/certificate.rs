@@ -50,7 +50,8 @@ fn attribute(Attribute { oid, value }: &Attribute<'_>) -> String {
     format!("{}=#{hex}", name.unwrap_or(&id))
 }
 
-/// Older CAs write a name with `_` as T61String, and one with other letters as that or as BMPString.
+/// Decodes a string. Older CAs write a name with `_` as T61String, and a name with other special characters
+/// as T61String or BMPString.
 fn text_of(value: &Element<'_>) -> Option<String> {
     let bytes = value.contents;
     match value.header.tag {

@@ -14,7 +14,7 @@ use super::x509::Certificate;
 pub struct Link {
     /// As [`subject`](super::certificate::subject) prints it.
     pub subject: String,
-    /// When it is valid, in Unix milliseconds.
+    /// When the certificate is valid, in Unix milliseconds.
     pub validity_ms: RangeInclusive<i64>,
     /// The certificate is its own issuer.
     pub is_root: bool,
@@ -35,7 +35,7 @@ impl Name {
 }
 
 impl Link {
-    /// `None` if the bytes are no certificate.
+    /// Reads a certificate. `None` if the bytes are not a certificate.
     pub fn read(der: &[u8]) -> Option<Link> {
         let certificate = Certificate::read(der)?;
         let name = Name(certificate.subject.raw.to_vec(), certificate.subject_key_id().map(Vec::from));

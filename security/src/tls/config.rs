@@ -130,7 +130,7 @@ impl Authorities {
     }
 
     /// Trusts the same CAs, except for certificates that come from the CAs of another port. That matters if
-    /// one root is above both. It holds for [`Acceptor::new`] and [`Connector::for_nodes`].
+    /// one root is above both. The exception applies to [`Acceptor::new`] and [`Connector::for_nodes`].
     #[must_use]
     pub fn apart_from<'a>(&self, others: impl IntoIterator<Item = &'a Authorities>) -> Authorities {
         let others = others.into_iter().flat_map(|other| &other.store.roots);
@@ -160,7 +160,8 @@ pub struct Acceptor {
 }
 
 impl Acceptor {
-    /// `clients` has the CAs for certificates of clients, and whether each client needs one.
+    /// Creates an acceptor. `clients` has the CAs for certificates of clients, and whether each client needs
+    /// one.
     pub fn new(own: &Identity, clients: Option<(&Authorities, bool)>) -> Acceptor {
         let verifier = clients.map(|(trusted, is_required)| trusted.client_verifier(is_required));
         Acceptor { provider: provider(), own: own.resolver(), verifier }
@@ -181,8 +182,8 @@ impl Acceptor {
         Arc::new(config)
     }
 
-    /// The settings for one connection of a server on another runtime. The function explains an error of its
-    /// handshake, if that is one of TLS.
+    /// The settings for one connection of a server on another runtime. The returned function converts an I/O
+    /// error of the handshake, if TLS has caused it.
     pub fn settings(&self) -> (Arc<ServerConfig>, impl Fn(&io::Error) -> Option<TlsError> + use<>) {
         let shown = Shown::default();
         let settings = self.settings_with(Arc::clone(&shown));

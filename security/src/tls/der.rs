@@ -32,7 +32,7 @@ const MORE: u8 = 0x80;
 /// In the first byte of a length: the other bits count the bytes of the length.
 const LONG: u8 = 0x80;
 const MAX_TAG_BYTES: usize = 5;
-/// More bytes of an OID's number do not fit into a `u64`.
+/// The most bytes of one number in an OID. A longer number may not fit into a `u64`.
 const MAX_ARC_BYTES: usize = 9;
 
 /// The start of an element.

@@ -38,7 +38,7 @@ impl FromStr for NameRules {
             let pattern = Regex::new(&format!("^(?:{})$", part(1, "(?s).*"))).map_err(|error| {
                 format!("{error}\nthe syntax is that of Rust and not of Java; see docs/security.md")
             })?;
-            // For Java, `$1_a` is the first group and `_a`.
+            // Java reads `$1_a` as the first group followed by `_a`. Rust needs braces for that.
             let replacement = regex(r"\$(\d+)").replace_all(part(2, "$0"), "$${$1}").replace(r"\/", "/");
             let case = match part(3, "") {
                 "L" => str::to_lowercase,

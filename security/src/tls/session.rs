@@ -121,13 +121,13 @@ pub struct Session {
     is_closed: bool,
     /// How many bytes of the present record were received, and its length after the header.
     record: (usize, usize),
-    /// Only on the side that accepts.
+    /// The certificate that the client has shown. Only the side that accepts connections has this.
     shown: Option<Shown>,
 }
 
 impl Session {
     pub(super) fn new(mut connection: Connection, shown: Option<Shown>) -> Session {
-        // Callers take the output after each call.
+        // The buffer needs no limit, because callers take the output after each call.
         connection.set_buffer_limit(None);
         Session { connection: Box::new(connection), is_closed: false, record: (0, 0), shown }
     }
@@ -137,7 +137,7 @@ impl Session {
         self.connection.is_handshaking()
     }
 
-    /// Whether the other side has said that it sends no more. It may still read.
+    /// Whether the other side has sent `close_notify`. It may still read.
     pub fn is_closed(&self) -> bool {
         self.is_closed
     }
@@ -176,7 +176,7 @@ impl Session {
         self.shown.iter().fold(error.into(), TlsError::after)
     }
 
-    /// `rustls` does not say whether it holds half a record.
+    /// Tracks the boundaries of records, because `rustls` does not report whether it holds half a record.
     fn follow_records(&mut self, mut received: &[u8]) {
         while let [byte, ..] = received {
             let (seen, length) = &mut self.record;
@@ -214,7 +214,7 @@ impl Session {
         self.take_output()
     }
 
-    /// Says in the next output that this side sends no more.
+    /// Adds `close_notify` to the next output: this side sends no more data.
     pub fn close(&mut self) {
         self.connection.send_close_notify();
     }

@@ -116,7 +116,8 @@ fn attributes(mut part: Reader<'_>) -> Vec<Attribute<'_>> {
     all.collect()
 }
 
-/// A certificate of version 1 has no such field. Any `u32` in its shortest encoding is a version.
+/// Skips the version field, which a certificate of version 1 does not have. Any `u32` in its shortest
+/// encoding is a version.
 fn skip_version(fields: &mut Reader<'_>) -> Option<()> {
     if !fields.is_at(VERSION) {
         return Some(());
@@ -138,7 +139,8 @@ fn skip_algorithm(fields: &mut Reader<'_>) -> Option<()> {
     Some(())
 }
 
-/// A key and a signature have this form. The first byte of the bits counts the unused bits of the last one.
+/// Skips an algorithm and a bit string, as in a key or a signature. The first byte of the bits counts the
+/// unused bits of the last one.
 fn skip_algorithm_and_bits(mut fields: Reader<'_>) -> Option<()> {
     skip_algorithm(&mut fields)?;
     match fields.primitive(BIT_STRING)? {

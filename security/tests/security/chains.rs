@@ -38,7 +38,7 @@ pub fn no_certificate_is_valid_on_both_ports() {
         nodes.signed_by(&root, ALWAYS),
         apps.signed_by(&root, 1971..3999),
     ];
-    // The files of the clients' port and of the nodes' port. With the last, `apps` is cross-signed.
+    // The files of the clients' port and of the nodes' port. In the last pair, `apps` is cross-signed.
     let (root_pem, apps_pem) = (root.pem(), apps.pem());
     let files =
         [(&links[0], &root_pem), (&root_pem, &links[2]), (&links[0], &links[2]), (&apps_pem, &root_pem)];

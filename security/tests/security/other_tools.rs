@@ -116,7 +116,7 @@ fn a_key_store_of_keytool_is_taken_after_the_command_in_the_error() {
     }
 }
 
-/// The two numbers of a signature in DER, each with so many bytes.
+/// The two numbers of a signature in DER, each with this many bytes.
 fn without_der(signature: &[u8], bytes: usize) -> Vec<u8> {
     let (mut rest, mut both) = (&signature[if signature[1] == 0x81 { 3 } else { 2 }..], Vec::new());
     while let [2, length, after @ ..] = rest {
@@ -140,7 +140,7 @@ fn tokens_that_openssl_signs_are_taken_with_each_algorithm_of_their_key() {
     ] {
         tools.certificate("issuer", key, "");
         let public = tools.run("openssl pkey -in issuer.key -pubout -outform DER");
-        // From the end of the public key. The modulus keeps its sign byte, as some issuers write it.
+        // Counts from the end of the public key. The modulus keeps its sign byte, as some issuers write it.
         let part = |from: usize, to: usize| BASE64.encode(&public[public.len() - from..public.len() - to]);
         let jwk = match bytes {
             0 => json!({"kty": "RSA", "n": part(262, 5), "e": "AQAB"}),

@@ -197,7 +197,7 @@ fn names_as_issuer(certificate: &X509Certificate<'_>, ca: &X509Certificate<'_>) 
         && wanted.flatten().zip(found).is_none_or(|(wanted, found)| wanted == found)
 }
 
-/// Returns both readings, if the bytes are a certificate.
+/// Checks that both parsers agree. Returns both results, if the bytes are a certificate.
 fn compare(der: &[u8]) -> Option<(Link, X509Certificate<'_>)> {
     let expected = parse_x509_certificate(der).ok().map(|(_, certificate)| certificate);
     assert_eq!(subject(der), expected.as_ref().map(expected_subject), "{der:02x?}");
