@@ -26,7 +26,7 @@ fn the_checker_and_a_start_report_the_same_random_damage() {
     assert!(damaged as u64 > cycles / 4, "damage was found in {damaged} of {cycles} cycles only");
 }
 
-/// Returns true if any damage was found.
+/// Runs one cycle. Returns true if any corruption was found.
 fn one_cycle(seed: u64) -> bool {
     println!("RINGLOG_DAMAGE_SEED={seed}");
     let dir = tempfile::tempdir().expect("a folder");
@@ -42,10 +42,10 @@ fn one_cycle(seed: u64) -> bool {
         check(dir.path(), &known, &mut |_| ()).await.expect("it can be checked")
     });
     println!("{:#?}", report.findings);
-    // Later damage can overwrite earlier damage.
+    // Later corruption can overwrite earlier corruption.
     let is_named = |damaged: &&FileDamage| {
         let mut named = report.findings.iter().filter(|finding| finding.weight != Weight::Harmless);
-        // One of two copies is damaged, and the other one is valid.
+        // One of two copies is corrupt, and the other one is valid.
         let is_spare = |finding: &&Finding| finding.outcome.starts_with("nothing is lost");
         named.any(|finding| finding.path == damaged.path && !is_spare(&finding))
             && is_kept(dir.path(), damaged)
@@ -85,7 +85,7 @@ fn lives(dir: &Path, random: &mut Random) -> (Broker, Model) {
     (broker, model)
 }
 
-/// Checks that the start found the damage that the checker had predicted.
+/// Checks that the start found the corruption that the checker had predicted.
 fn compare(report: &CheckReport, started: &Started) {
     let mut reported: Vec<_> = report.partitions.iter().filter(|checked| checked.quarantined).collect();
     reported.sort_by_key(|checked| checked.id);
@@ -146,7 +146,7 @@ async fn next_batch(partition: &Partition, offset: i64) -> Result<bytes::Bytes, 
     partition.read(offset, 1).await.map(|read| read.batches[0].clone())
 }
 
-/// The journal folder with the damaged file. If it is not in a journal, a path that does not match.
+/// The journal folder with the corrupt file. If it is not in a journal, a path that does not match.
 fn journals(damaged: &FileDamage) -> &Path {
     let in_journals = |path: &&Path| path.file_name().is_some_and(|name| name == "journal");
     damaged.path.ancestors().find(in_journals).unwrap_or(Path::new("/none"))

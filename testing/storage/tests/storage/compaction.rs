@@ -56,7 +56,7 @@ fn batch_of(records: &[(String, Option<String>)]) -> Bytes {
 struct Model {
     /// What was appended at each offset.
     written: BTreeMap<i64, (String, Option<String>)>,
-    /// Everything before it was acknowledged.
+    /// All records before this offset were acknowledged.
     acked_end: i64,
 }
 
@@ -115,7 +115,7 @@ fn crash_and_compact(seeds: Range<u64>, syncs_fail: bool, prepare: impl Fn(&Simu
             prepare(&simulation);
             let (broker, model) = (Rc::clone(&broker), Rc::clone(&model));
             let lived = async move { write_for_ever(&broker, model, seed * 5 + life).await };
-            // Directly after a part of it, a crash finds best what is not on stable storage.
+            // A crash directly after a merge of segments is most likely to expose a missing fsync.
             let (ends_early, mut failing) = (life % 2 == 0, syncs_fail);
             let compacted = Notify::new();
             let ended = compacted.notified();
@@ -374,7 +374,7 @@ fn a_segment_that_is_not_full_is_compacted_in_time_too() {
             store.sync().await.expect("they are stored");
             assert!(read(&partition).await.len() >= 10, "none is gone at once");
             if life == 2 {
-                // The next start finds out how old they are.
+                // The next start finds out how old the records are.
                 started.shutdown().await;
                 continue;
             }

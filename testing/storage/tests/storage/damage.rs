@@ -278,8 +278,8 @@ fn forged(salt: u64) -> bytes::Bytes {
     build(&value)
 }
 
-/// Damages the last frame, which has that batch, and recovers. Returns whether recovery has used the forged
-/// header.
+/// Corrupts the last frame, which has a forged batch, and recovers. Returns whether recovery has used the
+/// forged header.
 fn forgery_succeeds(salt: Option<u64>) -> bool {
     let dir = tempfile::tempdir().expect("a folder");
     let mut broker = Broker::new(dir.path(), 1);
@@ -451,7 +451,7 @@ fn damaged_segment_headers_are_detected() {
     let dir = tempfile::tempdir().expect("a folder");
     let (mut broker, model) = rolled(dir.path());
     let all = segments(&broker, 0);
-    // A read finds the damage in the sealed segment, and recovery finds it in the active one.
+    // A read finds the corruption in the sealed segment, and recovery finds it in the active one.
     flip(&all[1], 10);
     flip(&segments(&broker, 1)[all.len() - 1], 10);
     on_ring(async {

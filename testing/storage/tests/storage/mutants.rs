@@ -1,6 +1,6 @@
 //! Tests the tests: each mutant of the storage is switched on alone, and must be found.
 //!
-//! This needs the feature `mutants`. `sim/src/mutants.rs` describes each bug.
+//! This needs the feature `mutants`. `sim/src/mutants.rs` describes each mutant.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,7 +16,7 @@ const SEEDS: u64 = 50;
 /// Runs of one seed on the same disk. Some bugs need a crash at one exact moment.
 const LIVES: u64 = 24;
 
-/// Found with power failures and kills alone.
+/// Mutants that are found with power failures and kills alone.
 const CRASHES: &[&str] = &[
     "torn-tail-skipped",
     "ack-before-sync",
@@ -31,18 +31,18 @@ const CRASHES: &[&str] = &[
     "replayed-unsynced",
     "taken-over-unsynced",
 ];
-/// Found when followers' logs are cut.
+/// Mutants that are found when followers' logs are cut.
 const REPLICAS: &[&str] = &["cut-replays-superseded"];
-/// Found when writes and syncs fail too.
+/// Mutants that are found when writes and syncs fail too.
 const IO_ERRORS: &[&str] = &["failed-write-acked", "retry-after-failed-sync"];
-/// Found with damaged bytes.
+/// Mutants that are found with corrupt bytes.
 const ROT: &[(&str, Rot)] = &[("cut-mid-log", Rot::Frame), ("read-crc-unchecked", Rot::Segment)];
-/// Found when the end of a journal is lost.
+/// Mutants that are found when the end of a journal is lost.
 const LOST_END: &[&str] = &["lost-end-ignored"];
-/// Found when old segments are removed.
+/// Mutants that are found when old segments are removed.
 const RETENTION: &[&str] = &["start-offset-not-durable"];
 
-/// The first seed that finds the bug.
+/// The first seed that finds the mutant.
 fn first_seed_that_finds(life: impl Fn(u64)) -> Option<u64> {
     (1..=SEEDS).find(|seed| catch_unwind(AssertUnwindSafe(|| life(*seed))).is_err())
 }

@@ -1,5 +1,5 @@
-//! What cannot be used at one start is not stored as damage: when the cause is gone, everything is there, and
-//! the partition takes records again.
+//! A file that is unavailable at one start is not recorded as corruption: when the cause is gone, all records
+//! can be read, and the partition accepts records again.
 
 use crate::common::Broker;
 use crate::common::not_now::{EACCES, EROFS, PARTITION, Stopped, comes_back, unmounted, unopened};
@@ -55,7 +55,7 @@ fn an_operator_accepts_that_a_folder_is_lost() {
     stopped.machine().run(async {
         stopped.starts_without_one().await.shutdown().await;
         fs::remove_file("/data/accept-loss").await.unwrap();
-        // This is known now, so it refuses no start.
+        // The loss is recorded now, so the next start needs no `accept-loss` file.
         stopped.starts_without_one().await.shutdown().await;
     });
 }

@@ -302,7 +302,7 @@ fn a_cut_that_finds_no_space_changes_nothing_and_may_be_tried_again() {
     });
 }
 
-/// An idempotent producer sends what was cut off again, and must not hear that it is in the log.
+/// An idempotent producer sends what was cut off again, and the broker must not treat it as a duplicate.
 #[test]
 fn a_cut_log_forgets_the_producers_batches_that_it_loses() {
     let stamp = |sequence| ProducerStamp { id: 5, epoch: 0, sequence };

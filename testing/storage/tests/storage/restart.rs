@@ -53,7 +53,7 @@ fn an_orderly_end_leaves_nothing_to_replay() {
     });
 }
 
-/// Each of them may need a new segment, so a stop would take minutes.
+/// Each partition may need a new segment, so flushing all of them at a stop would take minutes.
 #[test]
 fn a_stop_leaves_many_partitions_to_the_next_start() {
     const MANY: u32 = 300;

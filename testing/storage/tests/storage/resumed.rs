@@ -1,4 +1,4 @@
-//! A start on a full disk goes on with the old journals.
+//! A start on a full disk continues the old journals.
 
 use ringlog_reactor::fs;
 use ringlog_reactor_sim::{DiskFaults, Simulation};

@@ -1,4 +1,4 @@
-//! Damaged and misdirected blocks between two runs, at random positions: they must be reported, never served,
+//! Corrupt and misdirected blocks between two runs, at random positions: they must be reported, never served,
 //! and not deleted. `damage.rs` has the single cases.
 
 use crate::common::lives::{Faults, Run};

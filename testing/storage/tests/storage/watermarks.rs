@@ -73,7 +73,7 @@ fn only_changed_watermarks_are_written() {
         };
         learn(0).await;
         learn(299).await;
-        // A write of the first block would undo this.
+        // A write of the first block would undo the flipped bit.
         let path = file_on(&disk).unwrap();
         assert!(disk.flip_bit(&path, 0, 0));
         let before = fs::read(&path).await.unwrap();

@@ -132,7 +132,7 @@ async fn pause(hours: f64) {
 }
 
 /// The wall clock is eight days ahead for half an hour, while the broker runs or when it starts. Nothing may
-/// be removed because of that, but the records must go in time.
+/// be removed because of that, but the records must still expire in time.
 pub fn a_jump_removes_nothing(seed: u64) {
     for at_start in [false, true] {
         on_host(seed, move |host| async move {
@@ -161,8 +161,8 @@ pub fn a_jump_removes_nothing(seed: u64) {
     }
 }
 
-/// A machine without a clock of its own begins in 1970, and gets the right time a minute later. What was
-/// written in between is as old as it is, also after a restart.
+/// A machine without a clock of its own begins in 1970, and gets the right time a minute later. Records
+/// written in between must expire by their true age, also after a restart.
 pub fn what_was_written_in_1970_stays(seed: u64) {
     for is_restarted in [false, true] {
         on_host(seed, move |host| async move {

@@ -71,13 +71,13 @@ pub struct World {
     watched: Vec<Weak<Partition>>,
     /// The largest high watermark of each of them. A crash must not remove records below it.
     watermarks: BTreeMap<u32, i64>,
-    /// The run ends after so many more acknowledgements. Directly after one, a wrong acknowledgement is found
-    /// best.
+    /// The run ends after this many more acknowledgements. A crash directly after one is most likely to
+    /// expose a wrong acknowledgement.
     acks_left: Option<u64>,
-    /// The run ends after the high watermarks have moved so many times.
+    /// The run ends after the high watermarks have moved this many times.
     moves_left: Option<u64>,
-    /// The run ends after so many commits that began before the one before had ended. Their frames can
-    /// survive a crash in any order.
+    /// The run ends after this many commits that overlapped the previous commit. Their frames can survive a
+    /// crash in any order.
     overlaps_left: Option<u64>,
     running: Weak<Started>,
     over: Notify,
@@ -275,8 +275,8 @@ pub fn compare(world: &World, number: u32, read: &[Bytes]) {
     }
 }
 
-/// Checks a start: all acknowledged batches must be there, and all others must have been sent. Now all of
-/// them are durable.
+/// Checks a start: all acknowledged batches must be in the log, and all others must have been sent. Now all
+/// of them are durable.
 pub async fn settle(started: &Started, world: &RefCell<World>) {
     for number in 0..PARTITIONS {
         let (_, partition) = started.partition(number);
@@ -359,7 +359,7 @@ fn spend_failures(disk: &SimDisk) {
 async fn live(run: &Run, seed: u64, stats: &Cell<StoreStats>) {
     let mut rng = Rng(seed);
     make_data_folder().await;
-    // A copy of the settings, so that a kill during the start does not change them.
+    // `start` uses a copy of the settings, so that a kill during the start does not change them.
     let shards = [1, 1, 2, 3][rng.below(4) as usize];
     let started = start(&run.broker, shards).await;
     for summary in &started.summaries {

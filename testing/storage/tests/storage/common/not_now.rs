@@ -1,4 +1,4 @@
-//! What cannot be used at one start, and is there again at the next.
+//! Files and directories that are unavailable at one start, and available again at the next.
 
 use std::path::{Path, PathBuf};
 
@@ -29,7 +29,7 @@ pub struct Stopped {
 }
 
 impl Stopped {
-    /// It was killed, or it ended in order.
+    /// Runs a broker, and then kills it or shuts it down cleanly.
     pub fn new(seed: u64, mutant: Option<&'static str>, killed: bool) -> Stopped {
         let disk = SimDisk::new(seed);
         let mut broker = Broker::new(Path::new(DATA), 2);

@@ -1,6 +1,6 @@
-//! Damages files at random, like disks and people do: changes bits, writes zeros, copies or exchanges blocks,
-//! cuts the end, adds bytes, replaces a file by a folder or a link, or removes a cache. The same seed causes
-//! the same damage.
+//! Corrupts files at random, like disks and people do: changes bits, writes zeros, copies or exchanges
+//! blocks, cuts the end, adds bytes, replaces a file by a folder or a link, or removes a cache. The same seed
+//! causes the same corruption.
 #![allow(dead_code, reason = "each test file uses its part")]
 
 use std::fs;
@@ -34,17 +34,18 @@ impl Random {
     }
 }
 
-/// The damage of a file.
+/// The corruption of one file.
 #[derive(Debug)]
 pub struct FileDamage {
     pub path: PathBuf,
     pub what: &'static str,
-    /// The position of the damage, and the wrong bytes there. There are none if the file is gone or shorter.
+    /// The position of the corruption, and the wrong bytes there. There are none if the file is gone or
+    /// shorter.
     pub offset: usize,
     pub bytes: Vec<u8>,
 }
 
-/// Every file below a folder that may be damaged, always in the same order.
+/// Every file below a folder that may be corrupted, always in the same order.
 pub fn files_of(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).expect("a folder") {
@@ -59,7 +60,7 @@ pub fn files_of(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Damages one of the files. `None` if the random choice changes nothing.
+/// Corrupts one of the files. `None` if the random choice changes nothing.
 pub fn damage(files: &[PathBuf], random: &mut Random) -> Option<FileDamage> {
     let path = files[random.below(files.len())].clone();
     let before = fs::read(&path).ok()?;
@@ -133,7 +134,7 @@ pub fn damage(files: &[PathBuf], random: &mut Random) -> Option<FileDamage> {
     Some(FileDamage { path, what, offset, bytes })
 }
 
-/// The blocks with data. Most of a journal file is zeros, and damage there has no effect.
+/// The blocks with data. Most of a journal file is zeros, and corruption there has no effect.
 fn used_blocks(bytes: &[u8]) -> Vec<usize> {
     let blocks = bytes.chunks(BLOCK).enumerate();
     blocks
@@ -149,7 +150,7 @@ fn stray_block(files: &[PathBuf], random: &mut Random) -> Option<Vec<u8>> {
     Some(bytes[at..bytes.len().min(at + BLOCK)].to_vec())
 }
 
-/// Whether the damaged bytes are still in a file with that name, in any folder. Without wrong bytes there is
+/// Whether the corrupt bytes are still in a file with that name, in any folder. Without wrong bytes there is
 /// nothing to keep.
 pub fn is_kept(dir: &Path, damaged: &FileDamage) -> bool {
     if damaged.bytes.is_empty() {

@@ -1,4 +1,4 @@
-//! Starts that go on with the old journals, between other starts, crashes and full disks.
+//! Starts that continue the old journals, between other starts, crashes and full disks.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use super::{batch, patched};
 
 const PARTITIONS: u32 = 3;
 
-/// What remains after a process.
+/// What the test remembers from one run of the broker to the next.
 #[derive(Default)]
 struct Known {
     previous: Cell<Option<PreviousGeneration>>,
@@ -62,11 +62,12 @@ async fn compare(known: &Known, partition: &Partition) {
     let (batches, durable) = logs.entry(partition.id().partition).or_default();
     assert!(found.len() >= *durable, "{partition:?} has {} of {durable} batches", found.len());
     assert!(batches.starts_with(&found), "{partition:?} has other batches");
-    // After a kill, the last frames may not be on stable storage. A start has made them so.
+    // After a kill, the last frames may not be on stable storage. A start has synced them.
     (*durable, *batches) = (found.len(), found);
 }
 
-/// Appends without waiting for each commit, so that two frames are written at a time, and cuts.
+/// Appends without waiting for each commit, so that two frames are written at a time. Sometimes it cuts the
+/// log.
 async fn work(known: Rc<Known>, store: Store, partition: Rc<Partition>, may_be_large: bool) {
     let change = |change: &dyn Fn(&mut Vec<Bytes>, &mut usize)| {
         let mut logs = known.logs.borrow_mut();
@@ -134,8 +135,8 @@ pub fn lives(seed: u64, prepare: impl Fn(&Simulation)) {
     }
 }
 
-/// Of two frames that were written at the same time, only the second one is complete. A start goes on with
-/// the journal, and writes one frame in the place of the first.
+/// Of two frames that were written at the same time, only the second one is complete. A start continues the
+/// journal, and writes one frame in the place of the first.
 pub fn after_a_torn_tail(seed: u64) {
     let (disk, known) = (SimDisk::new(seed), Known::default());
     let life = || Simulation::with_disk(seed, disk.clone());

@@ -158,7 +158,7 @@ impl Run {
     }
 }
 
-/// Checks that there is no corruption, and that all records are there.
+/// Checks that there is no corruption, and that all records can be read.
 async fn check_whole(started: &Started, world: &RefCell<World>, number: u32) {
     let (_, partition) = started.partition(number);
     look_up(&partition, world, number).await;

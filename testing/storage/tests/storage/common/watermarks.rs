@@ -32,7 +32,8 @@ async fn step(store: &Store, partition: &Rc<Partition>) {
     }
 }
 
-/// Runs on one disk, with changing numbers of shards. Returns whether a start has used the file.
+/// Runs on one disk, with changing numbers of shards. Returns whether a start has restored a stored high
+/// watermark.
 pub fn lives(seed: u64, prepare: impl Fn(&Simulation)) -> bool {
     let (disk, mut broker) = (Simulation::new(seed).disk(), replicated(PARTITIONS));
     Rc::make_mut(&mut broker.specs[2].config).ack = TopicAck::Memory;
