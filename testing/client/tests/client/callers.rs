@@ -173,7 +173,7 @@ fn a_polled_client_works_only_while_it_is_polled() {
 
 #[test]
 fn clients_of_one_cpu_share_a_thread_which_ends_with_the_last_one() {
-    // Other tests have threads too, but not on one CPU alone.
+    // Other tests have threads too, but none that is pinned to one CPU.
     let allowed =
         |status: String| status.lines().find(|line| line.starts_with("Cpus_allowed:")).map(str::to_owned);
     let cpus = rustix::thread::sched_getaffinity(None).unwrap();

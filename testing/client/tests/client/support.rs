@@ -36,18 +36,18 @@ pub struct Seen {
 /// What the broker does with a frame.
 pub enum Verdict {
     Serve,
-    /// Executes it, but keeps the reply until the next reply is sent.
+    /// Executes the request, but keeps the reply until the next reply is sent.
     ServeAndWait,
     Refuse(ringlog_client::ErrorCode),
     /// Answers a `Hello` with this version of the protocol.
     Welcome(u16),
-    /// Closes the connection without executing it.
+    /// Closes the connection without executing the request.
     Cut,
-    /// Executes it, and closes the connection before the reply.
+    /// Executes the request, and closes the connection before the reply.
     ServeAndCut,
-    /// Executes it, replies, and closes the connection at once.
+    /// Executes the request, replies, and closes the connection at once.
     AnswerAndCut,
-    /// Neither executes it nor replies.
+    /// Neither executes the request nor replies.
     Ignore,
     /// Reads nothing more from this connection.
     Stall,
