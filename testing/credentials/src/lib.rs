@@ -19,11 +19,11 @@ pub struct Authority(CertifiedIssuer<'static, KeyPair>, String);
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Flaw {
-    /// It has `CA:FALSE`.
+    /// The intermediate has `CA:FALSE`.
     NoCa,
-    /// Its name constraints allow only `example.com`.
+    /// The intermediate's name constraints allow only `example.com`.
     OtherNames,
-    /// Its extended key usage is only `clientAuth`.
+    /// The intermediate's extended key usage is only `clientAuth`.
     OnlyClients,
 }
 
@@ -36,7 +36,7 @@ fn unsigned(name: &str, hosts: &[&str]) -> (CertificateParams, KeyPair) {
     (certificate, KeyPair::generate_for(&PKCS_ED25519).expect("a key"))
 }
 
-/// From the beginning of one year to that of another.
+/// Makes a certificate valid from the beginning of one year to that of another.
 fn limit(certificate: &mut CertificateParams, years: Range<i32>) {
     certificate.not_before = rcgen::date_time_ymd(years.start, 1, 1);
     certificate.not_after = rcgen::date_time_ymd(years.end, 1, 1);
@@ -105,7 +105,7 @@ impl Authority {
         certificate.signed_by(&key, &self.0).expect("a certificate").pem() + &key.serialize_pem()
     }
 
-    /// Its public key as a JWKS file.
+    /// The CA's public key as a JWKS file.
     pub fn key_set(&self) -> String {
         let key = BASE64.encode(self.0.key().public_key_raw());
         format!(r#"{{"keys":[{{"kty":"OKP","crv":"Ed25519","kid":"1","x":"{key}"}}]}}"#)
