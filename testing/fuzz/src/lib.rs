@@ -23,7 +23,7 @@ pub use random::Random;
 
 /// The number of inputs in a short run at full depth.
 const ROUNDS: u64 = 20_000;
-/// At the default depth, a target gets one in so many of its inputs, but not fewer than `FEWEST_ROUNDS`.
+/// At the default depth, the number of inputs is divided by this, but is at least `FEWEST_ROUNDS`.
 const QUICK_DIVISOR: u64 = 40;
 const FEWEST_ROUNDS: u64 = 50;
 /// The largest size of an input.
