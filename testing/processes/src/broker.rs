@@ -33,7 +33,7 @@ pub struct BrokerProcess {
     pub address: SocketAddr,
     /// The log line that says that the broker is ready.
     pub ready: String,
-    /// The log lines before that one.
+    /// The log lines before the `ready` line.
     pub said: String,
 }
 

@@ -77,8 +77,8 @@ pub fn run_with_input(command: &mut Command, input: &[u8]) -> Ran {
     ran
 }
 
-/// The programs of the tests begin with the usual effect of signals. A shell ignores SIGINT for what runs in
-/// its background, and nohup(1) ignores SIGHUP. The programs would leave that so.
+/// Makes the programs that tests start begin with the default signal actions. A shell ignores SIGINT for
+/// background jobs, and nohup(1) ignores SIGHUP. The programs would inherit that.
 pub fn take_signals() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -134,7 +134,7 @@ impl Running {
         let _ = self.child.wait();
     }
 
-    /// The lines of its standard output, as they arrive.
+    /// The lines of the process's standard output, as they arrive.
     pub fn lines(&mut self) -> Receiver<String> {
         follow(self.child.stdout.take().expect("standard output is piped and not taken yet"))
     }

@@ -4,7 +4,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Far above the normal time of any step, so that only a hang reaches it.
+/// The time limit of each wait. It is far above the normal time of any step, so only a hang reaches it.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Calls `look` repeatedly, each time with a short limit, until it returns something or the time is up. If
@@ -27,7 +27,7 @@ pub fn patiently<T>(mut look: impl FnMut(Duration) -> Option<T>) -> Option<T> {
 /// The next message; `None` if all senders are dropped.
 ///
 /// # Panics
-/// If no message comes, with this text.
+/// If no message comes in time. The panic has the text that `otherwise` returns.
 pub fn next_of<T>(messages: &Receiver<T>, otherwise: impl FnOnce() -> String) -> Option<T> {
     let next = patiently(|wait| match messages.recv_timeout(wait) {
         Ok(message) => Some(Some(message)),
