@@ -31,7 +31,7 @@ fn each_signal_ends_one_wait() {
     }
 }
 
-/// nohup(1) may run the tests, or a script in its background.
+/// Whether this process ignores a signal, as it does under nohup(1) or in the background of a script.
 fn is_ignored(signal: u8) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").expect("Linux has it");
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).expect("it is there");

@@ -217,7 +217,7 @@ fn a_write_whose_future_is_dropped_still_owns_its_memory() {
 }
 
 /// The kernel looks up the descriptor of an ftruncate only when a worker begins it. Until then, the number
-/// must not stand for the next file.
+/// must not be reused for another file.
 #[test]
 fn an_operation_whose_future_is_dropped_changes_no_file_that_is_opened_later() {
     on_core(|folder| async move {

@@ -27,7 +27,7 @@ async fn create(path: &str) -> File {
     File::open(path, &OpenOptions::new().read(true).write(true).create(true)).await.expect("open")
 }
 
-/// Reads and writes a file every 100 ms, in two tasks. Returns the numbers of reads and of synced writes.
+/// Reads and writes a file every 100 ms, in two tasks. Returns the numbers of reads and of writes with fsync.
 fn use_disk(host: &Host) -> Rc<(Cell<u32>, Cell<u32>)> {
     let counts = Rc::new((Cell::new(0), Cell::new(0)));
     let (reading, writing) = (Rc::clone(&counts), Rc::clone(&counts));
