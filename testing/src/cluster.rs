@@ -20,7 +20,7 @@ pub struct TestCluster {
     nodes: Vec<Node>,
     /// Where the nodes listen for each other.
     _peer_ports: [Port; NODES],
-    /// The places of nodes that were launched and wait for a majority.
+    /// The indexes of the nodes that were launched and wait for a majority.
     starting: Vec<usize>,
 }
 

@@ -16,7 +16,7 @@ use crate::port::Port;
 
 /// How long a test waits for a broker before it fails. A busy machine is far slower than an idle one.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(60);
-/// A start fills a journal file with zeros, so a small one starts sooner.
+/// A start fills a journal file with zeros, so a broker with small files starts sooner.
 const JOURNAL_FILE_BYTES: u64 = 1 << 20;
 const JOURNAL_FILES: u32 = 2;
 const TAIL_BYTES: u64 = 16 << 20;

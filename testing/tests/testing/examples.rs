@@ -109,7 +109,7 @@ async fn each_order_has_one_invoice_although_services_and_brokers_are_killed() {
     cluster.create_topic("invoices", 1);
     let client = cluster.client();
     let start = |name: &'static str, client: Client| {
-        // As under a supervisor.
+        // Restarts the service after an error, as a supervisor would.
         tokio::spawn(async move {
             while exactly_once::run(&client, name, std::future::pending::<()>()).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(100)).await;
