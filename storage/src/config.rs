@@ -10,10 +10,10 @@ use crate::types::PartitionId;
 /// When a record may be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum TopicAck {
-    /// When it is on stable storage.
+    /// A record may be read when it is on stable storage.
     #[default]
     Disk,
-    /// When it is in memory. A crash can remove a record that was already read.
+    /// A record may be read as soon as it is in memory. A crash can remove a record that was already read.
     Memory,
 }
 
@@ -30,9 +30,9 @@ pub enum TimestampType {
 /// The parts of each record that must begin with a schema id. The broker checks that before an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SchemaDemand {
-    /// Each key that is not null.
+    /// Each key that is not null must begin with a schema id.
     pub keys: bool,
-    /// Each value that is not null.
+    /// Each value that is not null must begin with a schema id.
     pub values: bool,
 }
 
@@ -47,9 +47,9 @@ impl SchemaDemand {
 /// When the records of a partition are compacted.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CompactionRules {
-    /// How much of the sealed segments must be new, from 0 to 1.
+    /// The share of the sealed segments, from 0 to 1, that must be uncompacted before compaction runs.
     pub min_new_ratio: f64,
-    /// How old a record must be, in milliseconds.
+    /// The minimum age of a record before it is compacted, in milliseconds.
     pub min_lag_ms: i64,
     /// After this time, in milliseconds, records are compacted even if few are new.
     pub max_lag_ms: i64,
@@ -86,7 +86,7 @@ pub struct PartitionConfig {
     pub max_batch_bytes: u32,
     /// The largest size, in bytes, of the decompressed records of a batch.
     pub max_decompressed_bytes: u32,
-    /// What must have a schema id.
+    /// Whether keys and values must begin with a schema id.
     pub schema_demand: SchemaDemand,
     /// Which clock sets the timestamps.
     pub timestamp_type: TimestampType,
@@ -106,7 +106,7 @@ pub struct PartitionConfig {
     pub retention_queues: Vec<String>,
     /// A segment is removed as soon as these queues have finished all its records.
     pub retention_consumed: bool,
-    /// Of each key, only the newest record is kept; `None`: all records are.
+    /// With compaction, only the newest record of each key is kept. `None`: no compaction.
     pub compaction: Option<CompactionRules>,
     /// The batches come from another cluster, with their offsets, and not from producers.
     pub is_imported: bool,
@@ -114,11 +114,12 @@ pub struct PartitionConfig {
     pub is_copied: bool,
     /// The uploads of the log are paused.
     pub is_copy_paused: bool,
-    /// As `retention_bytes`, for segments that the object store has. The log still begins where it did.
+    /// As `retention_bytes`, but it removes only local copies of segments that the object store has. The
+    /// start offset of the log does not change.
     pub local_retention_bytes: Option<u64>,
-    /// As `retention_ms`, for segments that the object store has.
+    /// As `retention_ms`, but it removes only local copies of segments that the object store has.
     pub local_retention_ms: Option<u64>,
-    /// A restore writes the log, and clients cannot use it yet.
+    /// The log is being restored, and clients cannot use it yet.
     pub is_restoring: bool,
     /// Other nodes have replicas of the partitions. Each partition then begins in the role
     /// [`Follows`](crate::Role::Follows), with the last high watermark that was stored.
@@ -208,15 +209,15 @@ pub struct StoreConfig {
     /// The limit of log memory, in bytes. Log memory has the unflushed entries, and the newest ones for
     /// readers.
     pub tail_bytes: u64,
-    /// Log memory above [`MAX_UNFLUSHED_BYTES`](limits::MAX_UNFLUSHED_BYTES) is taken only after readers have
-    /// needed the disk. The first use of a page is a page fault, which makes appends slower.
+    /// Log memory grows above [`MAX_UNFLUSHED_BYTES`](limits::MAX_UNFLUSHED_BYTES) only after readers have
+    /// had to read from the disk. The first use of a page is a page fault, which makes appends slower.
     pub grows_on_demand: bool,
     /// A batch of this size, in bytes, or more is written directly into its segment.
     pub direct_write_bytes: usize,
     /// The largest number of file descriptors of the shard's storage, without those of the journal files. At
     /// least [`MIN_OPEN_FILES`](limits::MIN_OPEN_FILES) are used.
     pub open_files: usize,
-    /// Which shard may create partition folders now. All shards of a node share it.
+    /// The lock for creating partition folders. All shards of a node share it.
     pub folder_turn: FolderTurn,
 }
 

@@ -12,7 +12,7 @@ use crate::types::PartitionId;
 
 /// The action of a [`StoreError::Io`] from a sync.
 pub(crate) const SYNCING: &str = "syncing";
-/// The damage of a file that does not exist.
+/// The message that describes a missing file as corruption.
 pub(crate) const MISSING: &str = "it is missing";
 
 /// Why a batch was not appended. No part of it is in the log.
@@ -187,7 +187,7 @@ pub enum StoreError {
     Name(#[from] ringlog_protocol::NameError),
 }
 
-/// Why recovery failed. Everything that the next try needs is still there.
+/// Why recovery failed. Nothing that the next attempt needs was removed.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
     /// A file operation failed.
@@ -229,7 +229,7 @@ impl RecoveryError {
         }
     }
 
-    /// If the disk was full, an error that also says how many bytes are needed.
+    /// If the disk was full, adds to the error how many bytes are needed. Other errors are unchanged.
     pub(crate) fn on_full_disk(self, needed: u64) -> RecoveryError {
         match self {
             RecoveryError::Store(error) if error.is_disk_full() => RecoveryError::DiskFull { needed, error },
@@ -245,13 +245,13 @@ impl StoreError {
         move |error| StoreError::Io { action, path, error }
     }
 
-    /// Describes the damage of a file that could not be opened or read: it is missing, or something else is
-    /// in its place.
+    /// Describes the corruption of a file that could not be opened or read: it is missing, or something else
+    /// is in its place.
     ///
     /// # Errors
-    /// Any other error is returned. The file may be whole, and can be read when the cause is gone: another
-    /// owner, a device that does not answer, no descriptor or no memory. Such an error must never be stored
-    /// as corruption.
+    /// Any other error is returned. The file may be intact, and readable when the cause is fixed: wrong
+    /// permissions, a device that does not answer, no free descriptor or no memory. Such an error must never
+    /// be stored as corruption.
     pub fn unreadable(
         action: &'static str,
         path: impl Into<PathBuf>,
@@ -260,7 +260,7 @@ impl StoreError {
         match error.kind() {
             io::ErrorKind::NotFound => Ok(MISSING.to_owned()),
             io::ErrorKind::NotADirectory => Ok(error.to_string()),
-            // The error text already says what is there instead of a file.
+            // The error text already names the type of the entry, for example a folder or a pipe.
             io::ErrorKind::InvalidInput if error.raw_os_error().is_none() => Ok(error.to_string()),
             io::ErrorKind::PermissionDenied => {
                 let words = "nothing is lost: give it to the user of the broker, and start again";

@@ -7,11 +7,11 @@
 //! simulator.
 //!
 //! # Map
-//! - [`Store::append`] → `journal::frames` (one open frame) → `journal::commit` (one synced write) →
+//! - [`Store::append`] → `journal::frames` (one open frame) → `journal::commit` (one fsync) →
 //!   [`Store::committed`].
 //! - A leader's batches on a follower: [`Store::append_replica`], and then the same steps.
-//! - Large batches: [`Store::append_owned`] → `partition::runs` → `flush::direct_write` (a synced write into
-//!   the segment, then a segment commit record in the journal).
+//! - Large batches: [`Store::append_owned`] → `partition::runs` → `flush::direct_write` (a write with fsync
+//!   into the segment, then a segment commit record in the journal).
 //! - [`Partition::read`] → `partition::tail` or `segment::read` through `segment::cache`.
 //! - `flush::checkpoint` writes tails into segments (`partition::flush`, `segment::write`), syncs them and
 //!   frees `journal::files`.
@@ -19,9 +19,9 @@
 //! - `compaction` writes sealed segments again without replaced records.
 //! - [`Store::cut`] and [`Store::reset`] → `store::cut`: a record in the journal, then the files.
 //! - [`Store::keep_aside`] copies what a cut will remove into a side file.
-//! - [`check`](check::check) checks a folder while no broker runs, with the survey of `recovery` and with
-//!   `segment::walk`.
-//! - [`OfflineStore`] reads single logs of such a folder.
+//! - [`check`](check::check) checks a data directory while no broker runs, with the survey of `recovery` and
+//!   with `segment::walk`.
+//! - [`OfflineStore`] reads single logs of a data directory while no broker runs.
 //! - [`recover`] replays journals over segments; [`Recovered::activate`] opens the new generation's journal.
 //! - `format` has the formats on disk, `files` their names and descriptors, and `limits` has all limits.
 //!

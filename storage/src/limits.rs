@@ -17,7 +17,7 @@ pub const CHUNK_BYTES: usize = 1 << 20;
 pub const FRAME_OVERHEAD: usize = frame::HEADER_BYTES + frame::END_BYTES;
 /// The longest frame: one batch of the largest size.
 pub const MAX_FRAME_BYTES: usize = round_up(FRAME_OVERHEAD + envelope::ENVELOPE_BYTES + MAX_BATCH_BYTES);
-/// Frames that are written at the same time. They become durable in their order.
+/// The most frames that are written at the same time. They become durable in order.
 pub const MAX_COMMITS_IN_FLIGHT: usize = 2;
 /// How long entries may stay in the open frame if no client waits for them. It limits what a crash can remove
 /// from a topic that is acknowledged in memory.
@@ -29,13 +29,13 @@ pub const MAX_QUEUED_FRAMES: usize = 16;
 
 /// A high watermark is written this long after it has changed, together with all others.
 pub const WATERMARK_DELAY: Duration = Duration::from_millis(200);
-/// High watermarks that are encoded before other tasks of the core get their turn.
+/// The number of high watermarks that are encoded before the task yields to other tasks.
 pub const WATERMARKS_AT_ONCE: usize = 512;
 
 /// The pause before the next try on a full disk.
 pub const DISK_FULL_PAUSE: Duration = Duration::from_secs(1);
-/// Batches of this size are written directly into their segment, because the journal would write them twice.
-/// While such writes are in progress, smaller batches of the partition are written directly too.
+/// Batches of at least this size are written directly into their segment, because the journal would write
+/// them twice. While such writes are in progress, smaller batches of the partition are written directly too.
 pub const DEFAULT_DIRECT_WRITE_BYTES: usize = 256 << 10;
 /// Small batches that are written directly are collected in runs of this size.
 pub const RUN_BYTES: usize = 64 << 10;
@@ -43,8 +43,8 @@ pub const RUN_BYTES: usize = 64 << 10;
 pub const DIRECT_WRITE_STEP_BYTES: usize = 1 << 20;
 /// The number of direct writes of a partition at the same time.
 pub const DIRECT_WRITES_IN_FLIGHT: usize = 8;
-/// The limits of the space that is allocated at once for a segment with direct writes. Within them, the
-/// segment doubles its size. A write into allocated space does not change the file's length, but each
+/// The limits of the space that is allocated at once for a segment with direct writes. Within these limits,
+/// each allocation doubles the file. A write into allocated space does not change the file's length, but each
 /// allocation waits for the writes before it.
 pub const MIN_ALLOCATE_BYTES: u64 = 16 << 20;
 /// See [`MIN_ALLOCATE_BYTES`].
@@ -75,8 +75,8 @@ pub const DEFAULT_OPEN_FILES: usize = 256;
 
 /// Default limit of log memory: the unflushed entries, and the newest ones for readers.
 pub const DEFAULT_TAIL_BYTES: u64 = 128 << 20;
-/// The most log memory with unflushed entries. Further memory only serves readers. So it does not lengthen a
-/// stop, and a crash loses no more of a topic that is acknowledged in memory.
+/// The most log memory with unflushed entries. Further memory only serves readers. So more log memory neither
+/// slows a shutdown, nor increases what a crash loses with ack level `memory`.
 pub const MAX_UNFLUSHED_BYTES: u64 = DEFAULT_TAIL_BYTES;
 /// The smallest limit of log memory: one open chunk, and one that is flushed.
 pub const MIN_TAIL_BYTES: u64 = 2 * CHUNK_BYTES as u64;
@@ -94,9 +94,9 @@ pub const MAX_SEGMENT_BYTES: u64 = 2 << 30;
 pub const FLUSH_WRITE_BYTES: usize = 256 << 10;
 /// A partition with this many unflushed bytes is flushed before the next checkpoint.
 pub const EAGER_FLUSH_BYTES: usize = 1 << 20;
-/// Partitions that a checkpoint flushes at the same time when the journal is nearly full.
+/// The number of partitions that a checkpoint flushes at the same time when the journal is nearly full.
 pub const FLUSHES_IN_FLIGHT: usize = 4;
-/// Segments that a checkpoint creates or syncs at the same time.
+/// The number of segments that a checkpoint creates or syncs at the same time.
 pub const SYNCS_IN_FLIGHT: usize = 16;
 /// A stop flushes this many partitions at most. With more, the next start replays the journal.
 pub const FLUSHED_AT_STOP: usize = 200;
@@ -105,19 +105,19 @@ pub const FLUSHED_AT_STOP: usize = 200;
 pub const RESERVE_BYTES: u64 = 128 << 10;
 /// How much of the reserve is freed at once.
 pub const RESERVE_STEP_BYTES: u64 = 64 << 10;
-/// With `retention.ms`, a segment takes records for this part of the time, and records stay in the journal
-/// alone at most as long.
+/// `retention.ms` divided by this number gives the *grain*: how long a segment accepts new records, and how
+/// long records may stay unflushed.
 pub const RETENTION_GRAINS: i64 = 10;
-/// The smallest value of the time that `RETENTION_GRAINS` gives.
+/// The shortest grain (see `RETENTION_GRAINS`), in milliseconds.
 pub const MIN_RETENTION_GRAIN_MS: i64 = 10_000;
 /// The time until a partition is checked again, if some of its records could not be removed yet.
 pub const RETENTION_RETRY_MS: i64 = 1_000;
-/// Partitions that a round of retention handles before it releases the flush lock.
+/// The number of partitions that a round of retention handles before it releases the flush lock.
 pub const RETENTION_AT_ONCE: usize = 64;
 /// With `retention.bytes`, a segment is not larger than that setting, because the last segment is never
-/// removed. But it is never limited to less than this.
+/// removed. But that limit is never lower than this many bytes.
 pub const MIN_RETENTION_SEGMENT_BYTES: u64 = 1 << 20;
-/// One read of a scan (journal headers, an index being rebuilt).
+/// The size of one read when a file is scanned, for frame headers or to rebuild an index.
 pub const SCAN_READ_BYTES: usize = 1 << 20;
 
 /// The number of idempotent producers that a shard remembers. A producer counts once for each partition that
@@ -125,10 +125,11 @@ pub const SCAN_READ_BYTES: usize = 1 << 20;
 pub const MAX_PRODUCERS: usize = 1 << 16;
 /// A producer is forgotten when it has not written for this time (Kafka's `producer.id.expiration.ms`).
 pub const PRODUCER_EXPIRES_AFTER_MS: i64 = 24 * 60 * 60 * 1000;
-/// A named producer, which may go on after a crash, is forgotten when it has not written for this time.
+/// A named producer, which may resume after a crash, is forgotten when it has not written for this time.
 pub const NAMED_PRODUCER_EXPIRES_AFTER_MS: i64 = 7 * PRODUCER_EXPIRES_AFTER_MS;
 
-/// One read of compaction, and the most that it writes after that. Commits wait for both.
+/// The size of one read of compaction, and the most that compaction then writes at once. Commits wait for
+/// both.
 pub const COMPACTION_BYTES: usize = 128 << 10;
 
 /// While producers write, cold reads and compaction move this many bytes at a time, for each
@@ -137,16 +138,16 @@ pub const SMALLEST_STEP_BYTES: usize = 64 << 10;
 /// See [`SMALLEST_STEP_BYTES`].
 pub const STEP_FOR_COMMIT_OF: Duration = Duration::from_micros(200);
 
-/// One read of cold data, unless a single batch is larger.
+/// The size of one cold read (a read from a segment), unless a single batch is larger.
 pub const COLD_READ_BYTES: usize = 1 << 20;
-/// Cold reads in flight at the same time, per shard.
+/// The most cold reads that a shard has in flight at the same time.
 pub const MAX_COLD_READS: usize = 16;
-/// Cold data that a shard keeps after reads, so that the next read at the same offset needs no disk.
+/// The size of a shard's cache of cold reads. The next read at the same offset then needs no disk access.
 pub const READ_CACHE_BYTES: usize = 32 << 20;
 /// The largest number of slices in the result of a read. One system call can send them all (`IOV_MAX` is
 /// 1024).
 pub const MAX_READ_SLICES: usize = 1000;
-/// Sealed segments that a partition keeps open, with their indexes in memory.
+/// The number of sealed segments that a partition keeps open, with their indexes in memory.
 pub const OPEN_SEALED_SEGMENTS: usize = 2;
 /// The index has at most one entry for this many bytes of log.
 pub const INDEX_INTERVAL_BYTES: u64 = 64 << 10;

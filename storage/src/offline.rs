@@ -16,13 +16,13 @@ use crate::partition::{Partition, Shared};
 use crate::recovery::{PartitionState, RecoverySummary, Survey, read_journals, survey};
 use crate::types::PartitionId;
 
-/// The logs of a folder, as the next start would find them.
+/// The logs of a data directory, as the next start would find them.
 pub struct OfflineStore {
     survey: Survey,
     shared: Shared,
 }
 
-/// One of the logs.
+/// One log of an `OfflineStore`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OfflineLog {
     /// The log's partition.
@@ -31,17 +31,17 @@ pub struct OfflineLog {
     pub start_offset: i64,
     /// The offset after the last record.
     pub end_offset: i64,
-    /// The leader epoch of its last checkpoint; -1 if that had no batch.
+    /// The leader epoch of the last batch in the log's synced segments; -1 if none is known.
     pub last_epoch: i32,
     /// Corruption was found. Later records may be lost, and no more can be appended.
     pub is_quarantined: bool,
 }
 
 impl OfflineStore {
-    /// Looks at all files that a start would read. The caller holds the lock of the folder.
+    /// Inspects all files that a start would read. The caller holds the lock of the data directory.
     ///
     /// # Errors
-    /// If a start could not recover either.
+    /// If recovery would fail too.
     pub async fn open(data_dir: &Path, known: &Known) -> Result<OfflineStore, RecoveryError> {
         let generation = known.previous.map_or(1, |previous| previous.generation + 1);
         let config = StoreConfig { previous: known.previous, ..StoreConfig::new(data_dir, 0, generation) };
@@ -91,7 +91,8 @@ impl OfflineStore {
         }
     }
 
-    /// A start does not replay the journal for a quarantined partition.
+    /// The end offset of a log. For a quarantined partition it excludes the journal, which a start does not
+    /// replay.
     fn end_of(&self, state: &PartitionState) -> i64 {
         let known = self.survey.plan.ends.get(&state.spec.id).filter(|_| !state.is_quarantined());
         known.copied().unwrap_or(state.point.next_offset)
@@ -101,7 +102,7 @@ impl OfflineStore {
 /// Why a log cannot be read completely.
 #[derive(Debug, thiserror::Error)]
 pub enum OfflineError {
-    /// The folder has no such partition.
+    /// The data directory has no such partition.
     #[error("there is no partition {0}")]
     Unknown(PartitionId),
     /// The partition was quarantined.

@@ -1,4 +1,4 @@
-//! The part of a log that an object store has, as a replica knows it, and the way to read it.
+//! The part of a log that the object store has, and the trait for reading it.
 
 use std::ops::Range;
 use std::pin::Pin;
@@ -12,12 +12,12 @@ use crate::types::{PartitionId, ReadBatches};
 /// One history of a log, with a folder of its own in the object store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Branch {
-    /// The cluster's folder.
+    /// The id of the cluster's folder in the object store.
     pub home: u64,
-    /// The id that the topic had there.
+    /// The id that the topic had in that cluster.
     pub topic: u64,
-    /// The unclean election that began the branch, or 0. For a compacted copy, the epoch of the leader that
-    /// made it.
+    /// The leader epoch of the unclean election that began the branch, or 0. For a compacted copy, the epoch
+    /// of the leader that made it.
     pub epoch: i32,
     /// When the compacted copy began, in Unix milliseconds; 0 for other branches.
     pub copied_ms: i64,
@@ -25,34 +25,34 @@ pub struct Branch {
     pub base: i64,
 }
 
-/// What the object store has of a log.
+/// The part of a log that the object store has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemotePart {
     /// The start of the whole log.
     pub start: i64,
     /// The object store has all offsets from `start` up to this one.
     pub end: i64,
-    /// The offsets before this one come from a restore, and are on no disk.
+    /// The offsets before this one come from a restore, and only the object store has their records.
     pub restored_end: i64,
     /// The bytes of the remote segments.
     pub bytes: u64,
-    /// No remote segment expires that is older than this, in Unix milliseconds.
+    /// The oldest time from which retention counts the age of a remote segment, in Unix milliseconds.
     pub oldest_ms: i64,
     /// No record that only the object store has is newer than this, in Unix milliseconds.
     pub newest_ms: i64,
-    /// Oldest first. Uploads go to the last one.
+    /// The branches of the log, oldest first. Uploads go to the last one.
     pub branches: Vec<Branch>,
 }
 
 impl RemotePart {
-    /// Nothing is uploaded yet. The log begins at the base of the branch.
+    /// Creates an empty remote part. The log begins at the base of the branch.
     pub fn new(branch: Branch) -> RemotePart {
         let (start, branches) = (branch.base, vec![branch]);
         let (oldest_ms, newest_ms) = (i64::MAX, i64::MIN);
         RemotePart { start, end: start, restored_end: 0, bytes: 0, oldest_ms, newest_ms, branches }
     }
 
-    /// Whether such a part is possible. It may come from a file, another node or the object store.
+    /// Whether the fields are consistent. The value may come from a file, another node or the object store.
     pub fn is_sane(&self) -> bool {
         let offsets = self.branches.iter().map(|branch| branch.base).chain([self.end]);
         self.branches.first().is_some_and(|first| (0..=self.start).contains(&first.base))
@@ -75,7 +75,8 @@ impl RemotePart {
         all.filter(|(_, offsets)| !offsets.is_empty())
     }
 
-    /// Ends the last branch, so that uploads go to this one. Returns false if there are too many.
+    /// Ends the last branch and adds `branch`, so that uploads go there. Returns false if there would be too
+    /// many branches.
     pub fn fork(&mut self, branch: Branch) -> bool {
         let mut branches = Vec::from_iter(self.spans().map(|(kept, _)| kept));
         branches.push(Branch { base: self.end, ..branch });
@@ -86,12 +87,12 @@ impl RemotePart {
         has_room
     }
 
-    /// Lets the log begin at this offset, unless it begins later. It may be after the end.
+    /// Moves the start of the log forward to `start`, which may be after the end. The start never moves back.
     pub fn begin_at(&mut self, start: i64) {
         if start <= self.start {
             return;
         }
-        // The leader counts again when it lists the segments.
+        // Estimate the remaining bytes. The leader corrects the number when it lists the segments.
         let share = (self.end - start).max(0) as f64 / (self.end - self.start).max(1) as f64;
         (self.start, self.end, self.bytes) = (start, self.end.max(start), (self.bytes as f64 * share) as u64);
         let unused = self.branches.partition_point(|branch| branch.base <= start) - 1;
@@ -101,7 +102,7 @@ impl RemotePart {
         }
     }
 
-    /// Gives up the offsets from `end` on, because the log may get other records there.
+    /// Removes the offsets from `end` on from the remote part, because the log may get other records there.
     pub(crate) fn end_at(&mut self, end: i64) {
         if end < self.end {
             (self.start, self.end) = (self.start.min(end), end);
@@ -111,12 +112,12 @@ impl RemotePart {
     }
 }
 
-/// A read from the object store. It may be dropped at any time, and what it has begun to load is kept.
+/// A read from the object store. The future may be dropped at any time; what it has begun to load is kept.
 pub type RemoteRead<T> = Pin<Box<dyn Future<Output = Result<T, ReadError>>>>;
 
-/// Reads what only the object store has.
+/// Reads the records that only the object store has.
 pub trait RemoteReader {
-    /// Batches with the first of these offsets, in at most `max_bytes`. There is at least one.
+    /// Reads batches from the first of these offsets on, up to `max_bytes`. Returns at least one batch.
     fn read(
         &self,
         id: PartitionId,

@@ -58,7 +58,7 @@ impl PartitionId {
         self == self.state_log()
     }
 
-    /// The log's name within its topic, for folders and for people: `3`, `3-state` or `3-schedule`.
+    /// The log's name within its topic, for folder names and messages: `3`, `3-state` or `3-schedule`.
     pub fn label(self) -> String {
         match SUFFIXES.get((self.partition >> LOG_SHIFT) as usize) {
             Some(suffix) => format!("{}{suffix}", self.records().partition),

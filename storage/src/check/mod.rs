@@ -19,10 +19,10 @@ use crate::partition::Shared;
 use crate::recovery::{RecoverySummary, Survey, survey};
 
 /// Checks all files of the storage below `data_dir`, and changes nothing. The caller holds the lock of the
-/// folder.
+/// data directory.
 ///
 /// # Errors
-/// If a start could not recover either: a file has another format version, or cannot be read.
+/// If recovery would fail too: a file has another format version, or cannot be read.
 pub async fn check(
     data_dir: &Path,
     known: &Known,

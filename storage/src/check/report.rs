@@ -22,7 +22,7 @@ pub struct Known {
 pub enum Weight {
     /// No data is lost, and no action is needed.
     Harmless,
-    /// Corruption that a start does not look for. A reader gets an error when it reads there.
+    /// Corruption that recovery does not check for. A reader gets an error when it reads the corrupt part.
     OnRead,
     /// Corruption that the next start finds too.
     AtStart,
@@ -41,11 +41,11 @@ pub struct Finding {
     pub offset: u64,
     /// The partition that the finding affects, if any.
     pub partition: Option<PartitionId>,
-    /// The offsets that cannot be read because of it, if they are known.
+    /// The offsets that cannot be read because of the finding, if they are known.
     pub offsets: Option<Range<i64>>,
     /// What was found.
     pub what: String,
-    /// What the next start does about it.
+    /// What the next start does about the finding.
     pub outcome: String,
 }
 
@@ -71,9 +71,9 @@ pub struct CheckedPartition {
 /// The result of a check.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CheckReport {
-    /// In this order: journals, partitions, folders.
+    /// The findings, in this order: journals, partitions, folders.
     pub findings: Vec<Finding>,
-    /// Sorted by id.
+    /// The checked partitions, sorted by id.
     pub partitions: Vec<CheckedPartition>,
     /// The number of complete frames that the next start needs.
     pub journal_frames: u64,

@@ -122,7 +122,7 @@ fn note_index(report: &mut CheckReport, path: &Path, what: &str) {
     report.note(path.to_path_buf(), what, REBUILDS);
 }
 
-/// Reads one segment.
+/// The state of the check of one segment.
 struct Look<'a> {
     state: &'a PartitionState,
     segment: &'a Segment,
@@ -169,7 +169,7 @@ impl Look<'_> {
         }
     }
 
-    /// Reports corruption. Reads continue after it at offset `until`.
+    /// Reports corruption. A reader can continue at offset `until`.
     fn report_damage(&mut self, damage: WalkError, until: i64) {
         let path = self.segment.path();
         let (position, offset, reason) = match damage {
@@ -201,7 +201,7 @@ struct IndexLook {
     max_timestamp: i64,
     /// Some entries were skipped, so the largest timestamp is not known.
     skipped: bool,
-    /// The end of the index was compared.
+    /// The end of the index was already compared with the segment.
     ended: bool,
     wrong: Option<String>,
 }
@@ -260,7 +260,7 @@ impl IndexLook {
         (found.0 > *position && found.1 > *offset).then_some(found)
     }
 
-    /// What is wrong with the index. Call it when the segment was read to its end.
+    /// Returns what is wrong with the index, if anything. Call it when the segment was read to its end.
     fn finish(mut self, end_offset: i64) -> Option<String> {
         if !self.ended && !self.skipped {
             self.end(end_offset);

@@ -14,7 +14,7 @@ pub(super) enum CompactionError {
     Segment(PathBuf, String),
 }
 
-/// The error of a segment that could not be read.
+/// For `map_err`: converts the error of a segment that could not be read.
 pub(super) fn unreadable(segment: &Segment) -> impl FnOnce(SegmentError) -> CompactionError + '_ {
     |error| {
         let why = match error {

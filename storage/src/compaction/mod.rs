@@ -2,12 +2,13 @@
 //!
 //! Invariants:
 //! - Only sealed segments are compacted, when their records are committed and their transactions decided.
-//! - No checkpoint names them, because a start compares named segments with their files.
-//! - Offsets and order stay. An empty batch has the offsets of removed records, so a log has no gap.
-//! - A compacted segment is a new file. It takes the place of the old one when it is on stable storage, so a
-//!   crash leaves one of them.
-//! - Segments are replaced from the oldest on. So the marker of a transaction goes after its records were
-//!   compacted.
+//! - No checkpoint names these segments, because a start compares named segments with their files.
+//! - Offsets and order do not change. An empty batch covers the offsets of removed records, so a log has no
+//!   gap.
+//! - A compacted segment is a new file. It replaces the old file only when it is on stable storage, so a
+//!   crash leaves one of the two.
+//! - Segments are replaced from the oldest on. So the marker of a transaction is removed only after its
+//!   records were compacted.
 //! - A segment that cannot be read stays as it is, and so do the later ones.
 
 mod error;
@@ -58,7 +59,8 @@ pub(crate) async fn run(inner: Rc<Inner>) {
                             inner.health.fail(error.to_string());
                         }
                         CompactionError::Store(_) => inner.shared.compactable.add_later(id),
-                        // A retry cannot read the segment either. The next new segment starts the next try.
+                        // A retry could not read the segment either. Compaction tries again after the next
+                        // segment is sealed.
                         CompactionError::Segment(..) => {}
                     }
                 }
@@ -156,16 +158,16 @@ async fn leave_behind(inner: &Rc<Inner>, partition: &Partition, segments: &[Rc<S
     is_done() && !inner.closing.get()
 }
 
-/// Whether the oldest new records have waited too long.
+/// Whether the oldest uncompacted records, from offset `from` on, have waited for `max_lag_ms` or longer.
 async fn is_late(segments: &[Rc<Segment>], from: i64, rules: &CompactionRules, now_ms: i64) -> bool {
     let oldest = segments.iter().find(|segment| segment.end_offset() > from);
     let Some(oldest) = oldest.filter(|_| rules.max_lag_ms < i64::MAX) else { return false };
-    // This call also reads when the segment's first records arrived.
+    // Called for its side effect: it loads the time that `begun_ms` returns.
     let _ = oldest.last_write_ms().await;
     oldest.begun_ms().is_some_and(|begun| begun.saturating_add(rules.max_lag_ms) <= now_ms)
 }
 
-/// Consecutive segments that fit into one, by their present size.
+/// Splits the segments into groups of neighbours. By their current size, each group fits into one segment.
 fn groups(segments: &[Rc<Segment>], most_bytes: u64) -> Vec<&[Rc<Segment>]> {
     let (mut groups, mut from) = (Vec::new(), 0);
     while from < segments.len() {
@@ -182,7 +184,7 @@ fn groups(segments: &[Rc<Segment>], most_bytes: u64) -> Vec<&[Rc<Segment>]> {
     groups
 }
 
-/// Replaces segments by a compacted one, if they are still there.
+/// Replaces the `old` segments with the compacted one. Returns false if the log has changed meanwhile.
 async fn put_in_place(
     inner: &Inner,
     partition: &Rc<Partition>,
@@ -198,7 +200,7 @@ async fn put_in_place(
         return Ok(false);
     }
     assert!(old.iter().all(|segment| segment.is_sealed()), "only sealed segments are compacted");
-    // Until the swap, no task opens the new file as the old segment.
+    // Until `replace_segments`, no task may open the old segment: its path now leads to the new file.
     let opening = first.hold_opening().await;
     fs::rename(compacted.path(), first.path()).await.map_err(StoreError::io("renaming", compacted.path()))?;
     let new = partition.in_place(&compacted);
@@ -228,7 +230,7 @@ async fn put_in_place(
     }
 }
 
-/// Removes the old files when the new one has its name on stable storage.
+/// Syncs the rename of the compacted file, and then removes the old files.
 async fn remove_old(inner: &Inner, dir: &Path, old: &[Rc<Segment>]) -> Result<(), StoreError> {
     let descriptors = &inner.shared.descriptors;
     if !mutant("compacted-unsynced") {

@@ -6,8 +6,8 @@ use std::hash::{BuildHasher, RandomState};
 /// The most keys of one pass. With their offsets, they take about 40 MB.
 const MOST_KEYS: usize = 1 << 20;
 
-/// The newest offset of each key, in bounded memory. Keys are known by 128 bits of a hash with random
-/// secrets, so that two keys are not taken for the same.
+/// The newest offset of each key, in bounded memory. A key is stored as a 128-bit hash with random seeds, so
+/// that collisions are very unlikely.
 #[derive(Default)]
 pub(super) struct Newest {
     offsets: HashMap<u128, i64>,
@@ -20,7 +20,7 @@ impl Newest {
         u128::from(high) << 64 | u128::from(low)
     }
 
-    /// Notes a key. Returns false if there is no room for it.
+    /// Stores the newest offset of a key. Returns false if the table has no room for the key.
     pub(super) fn note(&mut self, key: &[u8], offset: i64) -> bool {
         let id = self.id(key);
         if self.offsets.len() >= MOST_KEYS && !self.offsets.contains_key(&id) {

@@ -69,8 +69,8 @@ fn is_aborted(header: &BatchHeader, aborted: &[AbortedTransaction]) -> bool {
     aborted.iter().any(|one| one.has(header))
 }
 
-/// Notes the keys of a segment's records from `from` on. Returns the offset up to which there was room for
-/// them.
+/// Adds the keys of a segment's records, from offset `from` on, to the table of newest offsets. Returns the
+/// offset up to which the keys fit into the table.
 pub(super) async fn note_keys(
     partition: &Partition,
     segment: &Rc<Segment>,
@@ -151,21 +151,21 @@ pub(super) async fn rewrite(
     Ok(compacted)
 }
 
-/// Decides what stays of a segment.
+/// Decides which records of a segment are kept.
 struct Pass {
     partition: PartitionId,
     newest: Arc<Newest>,
     rules: CompactionRules,
     now_ms: i64,
     aborted: Vec<AbortedTransaction>,
-    /// A replica may lack the newest tombstones and markers.
+    /// Keep all tombstones and transaction markers, because a replica may not have them yet.
     keeps_deletes: bool,
     /// The base offset of each producer's last batch.
     last_batches: HashSet<i64>,
     removed: Option<Removed>,
 }
 
-/// Offsets of one leader epoch whose records were removed. They get one empty batch.
+/// Offsets of one leader epoch whose records were removed. One empty batch replaces them.
 struct Removed {
     from: i64,
     until: i64,
@@ -173,7 +173,8 @@ struct Removed {
 }
 
 impl Pass {
-    /// What stays of consecutive batches. `is_end`: they are the last batches of the segment.
+    /// Compacts consecutive batches, and returns the entries to write. `is_end`: the segment ends with these
+    /// batches.
     fn compact(&mut self, batches: &[Bytes], is_end: bool) -> Result<Vec<FlushEntry>, String> {
         let mut entries = Vec::new();
         for batch in batches {
@@ -196,7 +197,7 @@ impl Pass {
         Ok(entries)
     }
 
-    /// What stays of a batch.
+    /// Compacts one batch. `None` if nothing of it is kept.
     fn keep(&self, header: &BatchHeader, batch: &Bytes) -> Result<Option<Bytes>, String> {
         if header.is_control() {
             return Ok(self.keeps_marker(header, batch).then(|| batch.clone()));
@@ -214,8 +215,8 @@ impl Pass {
         Ok(kept.or_else(|| is_last.then(|| emptied(header))))
     }
 
-    /// Readers need the marker of an aborted transaction. A commit marker shows replicas that the transaction
-    /// has ended; it is removed when all of them have had time to read it.
+    /// Whether a transaction marker is kept. Readers always need an abort marker. A commit marker shows
+    /// replicas that the transaction has ended; it is removed when all of them have had time to read it.
     fn keeps_marker(&self, header: &BatchHeader, batch: &Bytes) -> bool {
         let is_commit = Marker::read(header, batch).is_some_and(|marker| marker.is_commit);
         !is_commit

@@ -39,14 +39,14 @@ pub(crate) struct Descriptors {
     closable: RefCell<BTreeSet<u64>>,
     /// The number of uses so far.
     uses: Cell<u64>,
-    /// A descriptor was given back, a file is not in use any more, or a sync has ended.
+    /// Notified when a descriptor is released, a file becomes unused, or a sync ends.
     freed: Notify,
     warned: Cell<Option<Instant>>,
 }
 
 /// A file that stays open while there are enough descriptors.
 pub(crate) struct OpenFile {
-    /// `None` after it was closed.
+    /// The file; `None` after it was closed.
     file: RefCell<Option<Rc<File>>>,
     last_use: Cell<u64>,
     users: Cell<usize>,
@@ -67,8 +67,8 @@ impl OpenFile {
         self.synced_writes.get() < self.writes.get()
     }
 
-    /// Keeps the sync error of the file that was closed before. Reads still work, but no sync of this file
-    /// may succeed.
+    /// Copies the sync error from an earlier, closed descriptor of the same file. Reads still work after such
+    /// an error, but no sync of this file may succeed.
     pub(crate) fn inherit(&self, closed: &OpenFile) {
         self.failed.replace(closed.failed.borrow().clone());
     }
@@ -99,12 +99,12 @@ impl Deref for Lease {
 }
 
 impl Lease {
-    /// Call it before each write without its own sync.
+    /// Marks the file as unsynced. Call it before each write that does not sync itself.
     pub(crate) fn will_write(&self) {
         self.open.writes.set(self.open.writes.get() + 1);
     }
 
-    /// The file, for its segment to keep.
+    /// The open file, which its segment stores for later leases.
     pub(crate) fn kept(&self) -> Rc<OpenFile> {
         Rc::clone(&self.open)
     }
@@ -117,7 +117,7 @@ impl Drop for Lease {
     }
 }
 
-/// A descriptor that is in use, or about to be opened.
+/// One descriptor that counts against the limit: its file is in use, or about to be opened.
 struct Taken<'a>(&'a Descriptors);
 
 impl Drop for Taken<'_> {
@@ -254,7 +254,7 @@ impl Descriptors {
         self.release(open);
     }
 
-    /// One user of the file has ended.
+    /// Ends one lease of the file.
     fn release(&self, open: &OpenFile) {
         if open.dropped.get() && open.users.get() == 0 {
             self.close(open);
@@ -324,7 +324,7 @@ impl Descriptors {
     fn idle(&self) -> Option<Rc<OpenFile>> {
         let kept = self.kept.borrow();
         let closable = self.closable.borrow().first().map(|last_use| &kept[last_use]);
-        // The search passes only files that are in use or being synced, and these are few.
+        // The search skips only files that are in use or being synced, and there are few of them.
         closable.or_else(|| kept.values().find(|open| open.users.get() == 0)).cloned()
     }
 
@@ -386,7 +386,7 @@ mod tests {
     const LIMIT: usize = 3;
 
     thread_local! {
-        /// How often a file was asked whether it needs a sync.
+        /// How often the code has checked whether a file needs a sync.
         pub(super) static LOOKS: Cell<usize> = const { Cell::new(0) };
     }
 

@@ -42,7 +42,7 @@ pub async fn prepare_generation(data_dir: &Path, generation: u64) -> Result<(), 
 }
 
 /// Removes what interrupted starts have left: the folders of `generation` and later ones, and incomplete side
-/// files. Call it instead of [`prepare_generation`] if the previous generation goes on.
+/// files. Call it instead of [`prepare_generation`] if the node resumes the previous generation.
 ///
 /// # Errors
 /// As [`prepare_generation`].
@@ -55,7 +55,7 @@ pub async fn abandon_generations(data_dir: &Path, generation: u64) -> Result<(),
     Ok(())
 }
 
-/// As [`prepare_generation`], but it leaves the reserve alone.
+/// As [`prepare_generation`], but does not use the reserve on a full disk.
 ///
 /// # Errors
 /// As [`prepare_generation`].
@@ -69,16 +69,16 @@ pub async fn make_generation(data_dir: &Path, generation: u64) -> Result<(), Rec
     Ok(make_durable(&layout::generation_dir(data_dir, generation), data_dir).await?)
 }
 
-/// With this file, an operator accepts that folders of the data directory are lost. The next start then goes
-/// on without their records.
+/// With this file, an operator accepts that folders of the data directory are lost. The next start then
+/// continues without their records.
 pub const ACCEPT_LOSS: &str = "accept-loss";
 
 /// Fails if a folder with records is missing: the live journals, or the folder of one of these topics (name
-/// and id). It may be on a disk that is not mounted. Call it before anything is changed, because new files
-/// would get into the mount point.
+/// and id). The folder may be on a disk that is not mounted. Call this before anything is changed, because
+/// new files would be created in the empty mount point.
 ///
 /// # Errors
-/// When one is missing, or cannot be read.
+/// When a folder is missing, or cannot be read.
 pub async fn check_folders(
     data_dir: &Path,
     previous: Option<PreviousGeneration>,
@@ -172,8 +172,8 @@ pub async fn remove_generation(data_dir: &Path, generation: u64) -> Result<(), S
     remove_folder(&layout::generation_dir(data_dir, generation)).await
 }
 
-/// The generations before `live` that still have a folder. A start that ends just after it has begun a
-/// generation leaves the one before.
+/// The generations before `live` that still have a folder. If a start is interrupted just after it has begun
+/// a generation, the folder of the previous generation remains.
 ///
 /// # Errors
 /// When the folder of the journals cannot be read.
@@ -183,13 +183,13 @@ pub async fn earlier_generations(data_dir: &Path, live: u64) -> Result<Vec<u64>,
     Ok(numbers.filter(|number| *number < live).collect())
 }
 
-/// Keeps the journals of a generation, with a name that marks them as damaged.
+/// Renames the folder of a generation to mark its journals as corrupt, so that they are kept.
 pub async fn keep_damaged_generation(data_dir: &Path, generation: u64) -> Result<(), StoreError> {
     let from = layout::generation_dir(data_dir, generation);
     let to = layout::damaged_generation_dir(data_dir, generation);
     reached("damaged generation kept");
     absent_is_fine(fs::rename(&from, &to).await).map_err(StoreError::io("renaming", from))?;
-    // With its old name, a later start could remove it.
+    // Sync the rename: if a crash restored the old name, a later start could remove the folder.
     let journals = layout::journals_dir(data_dir);
     fs::sync_dir(&journals).await.map_err(StoreError::io(SYNCING, journals))
 }
@@ -219,7 +219,7 @@ pub async fn remove_topic(data_dir: &Path, name: &str, id: u64) -> Result<(), St
 /// Removes the folders of partitions durably, if a deletion has left any.
 ///
 /// # Errors
-/// When one cannot be removed, or the sync of the removal fails.
+/// When a folder cannot be removed, or the sync of the removal fails.
 pub async fn remove_partitions(
     data_dir: &Path,
     name: &str,
@@ -291,7 +291,7 @@ pub(crate) async fn remove_if_empty(dir: &Path) -> Result<(), StoreError> {
     }
 }
 
-/// For removals: an absent file is no error.
+/// Treats "not found" as success, for the removal or rename of a file.
 pub(crate) fn absent_is_fine(done: std::io::Result<()>) -> std::io::Result<()> {
     match done {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

@@ -13,14 +13,15 @@ const DAMAGED_DIR: &str = ".damaged-";
 pub(crate) const DAMAGED_JOURNALS: &str = ".damaged";
 const GENERATION_DIGITS: usize = 10;
 const OFFSET_DIGITS: usize = 20;
-/// The bytes of a topic's name that its folder's name can have. A file name has at most 255 bytes, and `@`
-/// with the longest id needs 21.
+/// The most bytes of a topic's name that are used in the name of its folder. A file name has at most 255
+/// bytes, and `@` with the longest id needs 21.
 const NAME_BYTES: usize = 255 - 21;
 /// The directory of the side files, in the data directory.
 pub const SIDE_FILES: &str = "side-files";
 const SIDE: &str = ".side";
 const INCOMPLETE: &str = ".incomplete";
-/// The bytes of a topic's name in the name of a side file. The rest of that name needs at most 86.
+/// The most bytes of a topic's name that are used in the name of a side file. The rest of the file name needs
+/// at most 86 bytes.
 const SIDE_NAME_BYTES: usize = 255 - 86;
 
 /// The folder of all journals.
@@ -57,7 +58,7 @@ pub(crate) fn checkpoint_files(shard_dir: &Path) -> [PathBuf; 2] {
     [shard_dir.join("checkpoint"), shard_dir.join("checkpoint.copy")]
 }
 
-/// The high watermarks of a shard's replicas.
+/// The file with the high watermarks of a shard's replicas.
 pub(crate) fn watermarks_file(shard_dir: &Path) -> PathBuf {
     shard_dir.join("watermarks")
 }
@@ -76,8 +77,8 @@ pub(crate) fn topics_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("topics")
 }
 
-/// The folder of a topic. The id makes it unique. The name is for people, and is shortened if the result
-/// would be too long for a file name.
+/// The folder of a topic. The id makes it unique. The name only helps operators, and is shortened if the
+/// result would be too long for a file name.
 pub(crate) fn topic_dir(data_dir: &Path, name: &str, id: u64) -> PathBuf {
     let cut = name.len().min(NAME_BYTES);
     // A topic's name is ASCII, so it can be shortened at any byte.
@@ -113,8 +114,8 @@ pub(crate) fn prepared_file(partition_dir: &Path, base_offset: i64) -> PathBuf {
     partition_dir.join(format!("{base_offset:0OFFSET_DIGITS$}{LOG}.unsynced-new"))
 }
 
-/// The temporary name of a compacted segment, until it takes the place of the old one. A start handles such a
-/// file as one that was put aside.
+/// The temporary name of a compacted segment, until it replaces the old one. A start handles such a file as
+/// one that was put aside.
 pub(crate) fn compacted_file(partition_dir: &Path, base_offset: i64) -> PathBuf {
     partition_dir.join(format!("{base_offset:0OFFSET_DIGITS$}{LOG}.unsynced-compacted"))
 }
@@ -127,7 +128,7 @@ pub(crate) fn damaged_dir(partition_dir: &Path, attempt: u32) -> PathBuf {
     name.into()
 }
 
-/// Whether it is the name of a [`damaged_dir`].
+/// Whether `name` is that of a [`damaged_dir`].
 pub(crate) fn is_damaged_dir(name: &str) -> bool {
     name.contains(DAMAGED_DIR)
 }
@@ -147,7 +148,7 @@ pub(crate) fn unsynced_dir_of(name: &str) -> Option<&str> {
     PartitionId::with_label(0, partition).map(|_| partition)
 }
 
-/// Whether it is the name of an [`unsynced_file`].
+/// Whether `name` is that of an [`unsynced_file`].
 pub(crate) fn is_unsynced_file(name: &str) -> bool {
     name.contains(".log.unsynced-")
 }
@@ -179,7 +180,7 @@ pub fn is_side_file(name: &str) -> bool {
     name.ends_with(SIDE)
 }
 
-/// Whether it is the name of an [`incomplete_side_file`].
+/// Whether `name` is that of an [`incomplete_side_file`].
 pub(crate) fn is_incomplete_side_file(name: &str) -> bool {
     name.ends_with(INCOMPLETE)
 }

@@ -10,18 +10,19 @@ use ringlog_reactor::{Instant, turn_began};
 
 use crate::limits::{SMALLEST_STEP_BYTES, STEP_FOR_COMMIT_OF};
 
-/// After this time without a commit, there are no producers.
+/// After this time without a commit, the shard assumes that no producer is writing.
 const QUIET_AFTER: Duration = Duration::from_millis(100);
 
 /// The size of the steps of background work, which can delay producers.
 #[derive(Default)]
 pub(crate) struct Pace {
-    /// When the last commit ended, and how long the faster commits take.
+    /// When the last commit ended, and the typical duration of a fast commit.
     commits: Cell<Option<(Instant, Duration)>>,
 }
 
 impl Pace {
-    /// Records the time of a commit. A slow commit has little weight, because it may have waited for a step.
+    /// Records the duration of a commit. A slow commit has little weight, because it may have waited for a
+    /// step.
     pub(crate) fn committed(&self, took: Duration) {
         let usual = self.commits.get().map_or(took, |(_, usual)| took.min(usual + usual / 16));
         self.commits.set(Some((turn_began(), usual.max(Duration::from_micros(1)))));

@@ -9,9 +9,9 @@ use ringlog_reactor::spawn;
 use crate::error::StoreError;
 use crate::files::permits::Permits;
 
-/// Runs `action` for all items, at most `at_once` at a time. After an error no more are started, and the
-/// running ones end. Returns the first error, but a final error before one that can be tried again. Otherwise
-/// the caller would try again after a failed sync.
+/// Runs `action` for all items, at most `at_once` at a time. After an error it starts no more actions, and
+/// waits for the running ones. A fatal error is returned in preference to a retriable one, because the caller
+/// must not retry after a failed sync.
 pub(crate) async fn in_parallel<'a, T, F>(
     at_once: usize,
     all: impl Iterator<Item = &'a T>,

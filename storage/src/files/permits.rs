@@ -19,7 +19,7 @@ impl Permits {
         Permits { free: Rc::new(Cell::new(count)), freed: Notify::new() }
     }
 
-    /// Waits for a permit. It is returned when it is dropped.
+    /// Waits for a permit. Dropping the permit releases it.
     pub(crate) async fn acquire(&self) -> Permit {
         loop {
             let freed = self.freed.notified();

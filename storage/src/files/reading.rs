@@ -6,7 +6,7 @@ use std::path::Path;
 
 use ringlog_reactor::fs::{self, File, Kind, OpenOptions};
 
-/// The number of tries. Some read errors do not occur again.
+/// How often a read is tried, because some read errors are transient.
 const TRIES: u32 = 3;
 
 /// Runs an operation that only reads, and repeats it after an error.
@@ -23,7 +23,7 @@ where
     }
 }
 
-/// Whether a part of the disk could not be read.
+/// Whether the error is a media error (`EIO`): a part of the disk could not be read.
 pub(crate) fn is_of_the_medium(error: &io::Error) -> bool {
     const EIO: i32 = 5;
     error.raw_os_error() == Some(EIO)
@@ -37,14 +37,16 @@ pub(crate) fn check_kind(kind: Kind) -> io::Result<()> {
     }
 }
 
-/// Opens a file through the page cache. Opening a pipe would wait forever.
+/// Opens a regular file through the page cache. The type is checked first, because opening a pipe would block
+/// forever.
 pub(crate) async fn open_file(path: &Path, options: &OpenOptions) -> io::Result<File> {
     let kind = retried(|| fs::kind(path)).await.map_err(of_the_file_system)?;
     check_kind(kind)?;
     retried(|| File::open(path, options)).await.map_err(of_the_file_system)
 }
 
-/// A file that cannot even be opened may be whole. So this error does not count as a media error.
+/// Converts an error of opening a file so that it does not count as a media error: the contents of the file
+/// may be intact.
 fn of_the_file_system(error: io::Error) -> io::Error {
     match is_of_the_medium(&error) {
         true => io::Error::other(format!("it cannot be opened: {error}")),

@@ -15,7 +15,8 @@ pub(crate) async fn count_side_files(data_dir: &Path) -> io::Result<usize> {
     Ok(entries(data_dir).await?.iter().filter(|entry| is_side_file(&entry.name)).count())
 }
 
-/// Removes the copies that a crash has interrupted. Their logs were not cut. No shard may run.
+/// Removes the side files that a crash has left incomplete. Their logs were not cut, so nothing is lost. Call
+/// it only while no shard runs.
 pub(crate) async fn remove_incomplete(data_dir: &Path) {
     for entry in entries(data_dir).await.unwrap_or_default() {
         if layout::is_incomplete_side_file(&entry.name) {

@@ -39,7 +39,7 @@ pub(crate) async fn run(inner: Rc<Inner>) {
         if !handle_result(&inner, result).await {
             return;
         }
-        // A task that waits for the lock gets it before the next round, which may be due already.
+        // Yield, so that a task that waits for the flush lock gets it before the next round begins.
         yield_now().await;
     }
 }
@@ -144,9 +144,9 @@ pub(crate) async fn checkpoint(inner: &Rc<Inner>, clean: bool) -> Result<(), Sto
     Ok(())
 }
 
-/// Makes the start offsets durable, without a flush. The checkpoint names what is synced now, and needs the
-/// same part of the journal as the checkpoint before it. So it needs space only for the checkpoint file, and
-/// that space is reserved. The caller holds the flush lock.
+/// Makes the start offsets durable, without a flush. The new checkpoint records what is synced now, and frees
+/// no part of the journal. It needs space only for the checkpoint file, and that space is reserved. The
+/// caller holds the flush lock.
 #[boxed]
 pub(crate) async fn checkpoint_starts(inner: &Rc<Inner>) -> Result<(), StoreError> {
     inner.health.check()?;
@@ -175,8 +175,8 @@ async fn flush_all(inner: &Rc<Inner>) -> Result<(), StoreError> {
     flush_these(inner, dirty).await
 }
 
-/// Flushes different partitions. If there is no space for new segments, it first flushes those that do not
-/// need one.
+/// Flushes these partitions, which must be distinct. If there is no space for new segments, it first flushes
+/// those that do not need one.
 pub(crate) async fn flush_these(inner: &Rc<Inner>, all: Vec<Rc<Partition>>) -> Result<(), StoreError> {
     let (full, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|partition| partition.must_roll());
     flush_in_groups(inner, &others, false).await?;

@@ -42,7 +42,7 @@ pub(crate) async fn write(dir: &Path, checkpoint: &Checkpoint) -> io::Result<()>
 /// Reads the checkpoint of a shard's journal.
 ///
 /// # Errors
-/// When neither copy can be used, and one of them could not be read now. It may be whole.
+/// When neither copy can be used, and one of them could not be read now. That copy may be intact.
 pub(crate) async fn read(dir: &Path, generation: u64, shard: u32) -> Result<ReadCheckpoint, RecoveryError> {
     let mut read = ReadCheckpoint { best: None, agree: false, damaged: Vec::new() };
     let mut unread = None;
@@ -79,7 +79,7 @@ pub(crate) async fn read(dir: &Path, generation: u64, shard: u32) -> Result<Read
 /// Why a copy is not used.
 enum Unusable {
     Damaged(String),
-    /// The copy may be whole.
+    /// The copy could not be read now, but may be intact.
     Unread(StoreError),
 }
 

@@ -191,7 +191,7 @@ struct Writing {
 struct DirectWrites {
     inner: Rc<Inner>,
     partition: Rc<Partition>,
-    /// Oldest first. They follow each other in the active segment.
+    /// The writes in progress, oldest first. They are adjacent in the active segment.
     writing: VecDeque<Writing>,
     /// The position of the next write.
     position: u64,
@@ -240,8 +240,8 @@ impl DirectWrites {
             self.take_written().await?;
             let room = self.inner.committer.room.notified();
             self.append_segment_commit();
-            // Without room for the record, even a small backlog is written: it may use the memory that is
-            // needed.
+            // If the segment commit record found no room, even a small backlog is written: the backlog may
+            // hold the log memory that the record needs.
             let backlog = self.inner.small_backlog();
             if self.write_more_if_space(if self.segment_commit_due { 1 } else { backlog }).await? {
                 continue;
@@ -359,7 +359,7 @@ impl DirectWrites {
     /// still there.
     async fn write(&mut self, active: Rc<Segment>, bytes: usize) -> Result<(), StoreError> {
         self.allocate(&active, self.position + bytes as u64).await?;
-        // A write must not be repeated, but waiting for a descriptor may be. So the descriptor comes first.
+        // Get the descriptor first: that step can be retried, but a failed write cannot.
         let file = self.wait_for_descriptor(|| active.file_to_write()).await?;
         if self.partition.is_deleted() {
             return Ok(());

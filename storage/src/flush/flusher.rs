@@ -13,7 +13,7 @@ use crate::partition::Partition;
 use crate::types::{CommitSeq, PartitionId};
 
 pub(crate) struct Flusher {
-    /// Something is to be flushed, a checkpoint is due, or the store is closing.
+    /// Notified when there is something to flush, a checkpoint is due, or the store is closing.
     pub(crate) wake: Notify,
     /// Held during a flush, a checkpoint, a cut and the removal of files.
     pub(crate) lock: Permits,

@@ -42,7 +42,7 @@ pub(crate) async fn make(
         return Ok(());
     }
     let _turn = shared.folder_turn.take().await;
-    // A data directory that was removed must not come back with only these folders: no start accepts that.
+    // Do not create a removed data directory again: a start refuses one that has only these folders.
     fs::kind(&shared.data_dir).await.map_err(StoreError::io("looking for", &*shared.data_dir))?;
     make_entries(shared, &lacking).await?;
     let topics: BTreeSet<_> =
@@ -54,7 +54,8 @@ pub(crate) async fn make(
     Ok(())
 }
 
-/// Creates several folders at a time. If one fails, the others are not created again later.
+/// Creates several folders at a time. If one fails, those that were created are marked, so that a retry skips
+/// them.
 async fn make_entries(shared: &Shared, lacking: &[&Partition]) -> Result<(), StoreError> {
     let unknown = lacking.iter().enumerate().filter(|(_, partition)| partition.folder() == Folder::Unknown);
     let unknown: Vec<_> = unknown.map(|(at, partition)| (at, partition.dir())).collect();

@@ -1,5 +1,5 @@
-//! The reserve: a file whose space is used on a full disk by operations that free space. These must not wait
-//! for space themselves.
+//! The reserve: a file whose space is used on a full disk by operations that free space. These operations
+//! must not wait for space themselves.
 //!
 //! Invariants:
 //! - A reserve has no data. It may be missing or short at any time, and every start creates it again.
@@ -58,7 +58,7 @@ impl Reserve {
             return Ok(false);
         }
         let filled = match file.allocate(there, more).await {
-            // Some file systems do not support this. Then zeros are written.
+            // Some file systems do not support `fallocate`. Then zeros are written.
             Err(error) if error.kind() == ErrorKind::Unsupported => {
                 let mut zeros = BytesMut::new();
                 zeros.put_bytes(0, more as usize);
@@ -67,7 +67,7 @@ impl Reserve {
             filled => filled,
         };
         if filled.is_err() {
-            // Some of the space may be allocated, and other files need it more.
+            // Free the part that was allocated, because other files need the space more.
             file.truncate(there).await?;
         }
         filled.map(|()| true)
@@ -161,8 +161,8 @@ pub async fn replace_copies(folder: &Path, copies: &[PathBuf], contents: &[u8]) 
     refill(folder, &reserves, contents.len()).await
 }
 
-/// Fills the reserves. On a full disk they share what is free, because flushes would take it otherwise, and
-/// the next replacement would find nothing. Only a failed sync is an error.
+/// Fills both reserves. On a nearly full disk they share the free space. Otherwise flushes would take that
+/// space, and the next replacement would find none. Only a failed sync is an error.
 async fn refill(folder: &Path, reserves: &[Reserve; 2], file_bytes: usize) -> io::Result<()> {
     let (mut step, mut has_grown) = ((2 * file_bytes as u64 + RESERVE_BYTES).next_power_of_two(), false);
     let mut is_short = false;
@@ -178,7 +178,7 @@ async fn refill(folder: &Path, reserves: &[Reserve; 2], file_bytes: usize) -> io
     if !has_grown {
         return Ok(());
     }
-    // A start after a power failure needs the reserves too.
+    // Sync the reserves, because a start after a power failure needs them too.
     for reserve in reserves {
         if let Ok(file) = File::open(&reserve.path, &OpenOptions::new().write(true)).await {
             file.sync_all().await?;

@@ -1,4 +1,4 @@
-//! The high watermarks of a shard's replicas in memory, as the file `watermarks` has them.
+//! A copy in memory of the file `watermarks`, which has the high watermarks of a shard's replicas.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use crate::limits::{BLOCK_BYTES, FLUSH_WRITE_BYTES, round_up};
 use crate::partition::Partition;
 
 pub(crate) struct WatermarkTable {
-    /// A high watermark has changed, or the store is closed.
+    /// Notified when a high watermark has changed, or the store is closed.
     pub(crate) wake: Notify,
     /// Held while the file is written.
     pub(crate) lock: Permits,
@@ -53,7 +53,8 @@ impl WatermarkTable {
         self.changed.borrow().is_empty() && self.unwritten.borrow().is_empty()
     }
 
-    /// The partitions that were noted. Pass each of them to [`WatermarkTable::update`].
+    /// Takes the partitions that were added since the last call. Pass each of them to
+    /// [`WatermarkTable::update`].
     pub(crate) fn take_changed(&self) -> Vec<Rc<Partition>> {
         self.changed.take()
     }
@@ -72,7 +73,7 @@ impl WatermarkTable {
             image[at..at + WATERMARK_BYTES].copy_from_slice(&entry);
             self.unwritten.borrow_mut().insert(at / BLOCK_BYTES);
         }
-        // A commit of this node moves the high watermark too, and notes nothing.
+        // A later local commit can raise the high watermark without calling `note`, so check again.
         if partition.is_replicated_beyond(watermark.offset) {
             self.note(partition);
         }

@@ -26,9 +26,10 @@ pub const EPOCH_BYTES: usize = 12;
 pub const MAGIC: u32 = u32::from_le_bytes(*b"RLCK");
 /// The version of this format. Earlier ones can be read too; a file with a later version is refused.
 pub const FORMAT_VERSION: u32 = 5;
-/// The version of a file in which no partition has a remote part. Older releases can read it.
+/// The version that is written if no partition has a remote part, so that older releases can read the file.
 const VERSION_WITHOUT_REMOTE: u32 = 4;
-/// The version of a file in which no partition lacks its end. Older releases can read it.
+/// The version that is written if, in addition, no partition has `lacks_end` set. Even older releases can
+/// read it.
 const VERSION_WITHOUT_LACKS: u32 = 3;
 
 const MAGIC_AT: usize = 0;
@@ -73,7 +74,7 @@ pub struct Checkpoint {
     pub clean: bool,
     /// The first frame that is still needed.
     pub journal_from: u64,
-    /// Sorted by id, without duplicates.
+    /// One entry for each partition, sorted by id.
     pub partitions: Vec<PartitionPoint>,
 }
 
@@ -85,7 +86,7 @@ pub struct PartitionPoint {
     /// Acknowledged data is missing or corrupt: appends are refused.
     pub quarantined: bool,
     /// Records after `next_offset` were lost with a journal. So the quarantine stays even if the segments are
-    /// whole.
+    /// intact.
     pub lacks_end: bool,
     /// The first offset that may be read.
     pub start_offset: i64,
@@ -104,7 +105,8 @@ pub struct PartitionPoint {
     pub producers: Vec<(i64, ProducerState)>,
     /// The transactions of the batches in the segments.
     pub transactions: Transactions,
-    /// What an object store has of the log. With it, `start_offset` is only the start on the disk.
+    /// The part of the log that the object store has. If it is set, `start_offset` is only the start on the
+    /// local disk.
     pub remote: Option<Box<RemotePart>>,
 }
 
@@ -124,7 +126,7 @@ impl Checkpoint {
         said(self).cmp(&said(other)).then_with(|| points(self).cmp(&points(other))).is_gt()
     }
 
-    /// The bytes on disk.
+    /// Encodes the checkpoint as it is stored on disk.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![0; HEADER_BYTES + self.partitions.len() * ENTRY_BYTES];
         put(&mut out, MAGIC_AT, &MAGIC.to_le_bytes());
@@ -146,7 +148,7 @@ impl Checkpoint {
         out
     }
 
-    /// Whether a file is so old that there is only one copy of it.
+    /// Whether the file has the old format version that was stored in only one copy.
     pub fn has_one_copy(bytes: &[u8]) -> bool {
         bytes.first_chunk::<HEADER_BYTES>().is_some_and(|header| u32_at(header, VERSION) == 1)
     }
@@ -258,8 +260,8 @@ impl PartitionPoint {
         put(out, LAST_CUT, &self.last_cut.to_le_bytes());
     }
 
-    /// Reads an entry of either version, and takes what is after all entries from the front of
-    /// `histories`.
+    /// Reads an entry of any version. Also takes its epochs, producers, transactions and remote part from the
+    /// front of `histories`.
     fn decode(bytes: &[u8], histories: &mut &[u8]) -> Result<PartitionPoint, FormatError> {
         let flags = u16::from_le_bytes(array_at(bytes, ENTRY_FLAGS));
         let epoch_count = u16::from_le_bytes(array_at(bytes, EPOCHS)) as usize;

@@ -39,7 +39,7 @@ impl CutRecord {
         bytes.len() >= 4 && u32_at(bytes, KIND_AT) == KIND
     }
 
-    /// The bytes in a frame.
+    /// Encodes the record as it is stored in a frame.
     pub fn encode(&self) -> [u8; CUT_BYTES] {
         let mut out = [0; CUT_BYTES];
         put(&mut out, KIND_AT, &KIND.to_le_bytes());

@@ -25,7 +25,7 @@ pub enum EntryError {
     /// The entry is incomplete.
     #[error("an entry of {need} bytes is cut short")]
     Short {
-        /// The length of the entry, if it were complete.
+        /// The length of the complete entry, in bytes.
         need: usize,
     },
     /// The envelope is not valid.

@@ -34,12 +34,14 @@ const _: () = assert!(CRC + 4 == ENVELOPE_BYTES && PREFIX_BYTES == 21);
 /// How an entry gets into a segment. Recovery uses it to decide what the entry proves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryKind {
-    /// Through the journal. The entry was on stable storage there before it was written to the segment.
+    /// The entry came through the journal. It was on stable storage there before it was written to the
+    /// segment.
     Journaled,
     /// The entry does not prove that the log was durable up to here. It comes from a direct write that was
     /// not synced yet, or from a journal frame whose write was never confirmed.
     Unproven,
-    /// By a direct write, and all earlier entries of the partition were on stable storage when it was made.
+    /// The entry came by a direct write, and all earlier entries of the partition were on stable storage when
+    /// it was made.
     DirectNext,
 }
 
@@ -94,7 +96,7 @@ impl Envelope {
         envelope
     }
 
-    /// The bytes on disk.
+    /// Encodes the envelope as it is stored on disk.
     pub fn encode(&self) -> [u8; ENVELOPE_BYTES] {
         let mut out = [0; ENVELOPE_BYTES];
         put(&mut out, KIND_AT, &self.kind.code().to_le_bytes());

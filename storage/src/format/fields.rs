@@ -1,4 +1,4 @@
-//! Reads and writes fields at fixed positions, for all formats, and has their error.
+//! Reads and writes fields at fixed positions, and defines the error type that all formats share.
 
 /// Why a file or its header is not valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -37,7 +37,8 @@ pub(super) fn i64_at(bytes: &[u8], at: usize) -> i64 {
     i64::from_le_bytes(array_at(bytes, at))
 }
 
-/// The caller has checked the length: every format does this once, at the beginning.
+/// The `N` bytes at position `at`. The caller has checked the length: each decoder does that once, at its
+/// beginning.
 pub(super) fn array_at<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     let mut out = [0; N];
     out.copy_from_slice(&bytes[at..at + N]);

@@ -52,7 +52,7 @@ pub fn begins(bytes: &[u8]) -> bool {
 pub struct FrameHeader {
     /// The number of the frame in the journal, from 1.
     pub sequence: u64,
-    /// How many of the frames before it may not have been durable when it was written.
+    /// How many of the preceding frames may not have been durable when this frame was written.
     pub window: u32,
 }
 
@@ -189,7 +189,7 @@ pub enum FrameStep {
     },
 }
 
-/// See [`JournalIdentity::walk`].
+/// An iterator over the items of a frame: see [`JournalIdentity::walk`].
 #[derive(Debug, Clone)]
 pub struct FrameWalk<'a> {
     identity: JournalIdentity,

@@ -134,7 +134,7 @@ fn walk(bytes: &[u8], sequence: u64) -> Option<usize> {
 /// Changes bytes without correcting checksums. Only the valid example may be accepted, with any bytes after
 /// it.
 fn refuses_all_changes(name: &'static str, sound: Vec<u8>, decode: impl Fn(&[u8]) -> Verdict) {
-    // libFuzzer sees what is compared, and so finds the right checksums.
+    // Skipped under libFuzzer: it traces comparisons, and so finds the correct checksums.
     if cfg!(fuzzing) {
         return;
     }

@@ -5,9 +5,9 @@
 pub struct JournalIdentity {
     /// The generation: each start of the broker has a new one.
     pub generation: u64,
-    /// The shard that wrote it.
+    /// The shard that wrote the journal.
     pub shard: u32,
-    /// The random number that seeds its checksums.
+    /// The random number that seeds the journal's checksums.
     pub salt: u64,
 }
 

@@ -77,7 +77,7 @@ impl Index {
         after.checked_sub(1).map(|at| &self.entries[at])
     }
 
-    /// The bytes on disk.
+    /// Encodes the index as it is stored on disk.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![0; HEADER_BYTES + self.entries.len() * ENTRY_BYTES];
         put(&mut out, MAGIC_AT, &MAGIC.to_le_bytes());

@@ -1,4 +1,4 @@
-//! The state of an idempotent producer in a partition, as a checkpoint has it.
+//! The state of an idempotent producer in a partition, as it is stored in a checkpoint.
 
 use std::collections::VecDeque;
 

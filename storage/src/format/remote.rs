@@ -1,4 +1,4 @@
-//! The remote part of a log, as a checkpoint has it, and as a leader sends it to its followers.
+//! The remote part of a log, as it is stored in a checkpoint, and as a leader sends it to its followers.
 
 use super::fields::{FormatError, i64_at, u32_at, u64_at};
 use crate::remote::{Branch, RemotePart};

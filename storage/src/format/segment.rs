@@ -33,7 +33,7 @@ pub struct SegmentHeader {
 }
 
 impl SegmentHeader {
-    /// The bytes on disk.
+    /// Encodes the header as it is stored on disk.
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut out = [0; HEADER_BYTES];
         put(&mut out, MAGIC_AT, &MAGIC.to_le_bytes());

@@ -55,7 +55,7 @@ impl SegmentCommit {
         bytes.len() >= 4 && u32_at(bytes, KIND_AT) == KIND
     }
 
-    /// The bytes in a frame.
+    /// Encodes the record as it is stored in a frame.
     pub fn encode(&self) -> [u8; SEGMENT_COMMIT_BYTES] {
         let mut out = [0; SEGMENT_COMMIT_BYTES];
         put(&mut out, KIND_AT, &KIND.to_le_bytes());

@@ -36,7 +36,7 @@ const CRC: usize = 56;
 
 const _: () = assert!(CRC + 4 == FIXED_BYTES);
 
-/// The least that the reader takes from its source at a time.
+/// The minimum size of one read from the source, in bytes.
 const READ_BYTES: usize = 64 << 10;
 
 /// The fields of a side file's header.
@@ -56,7 +56,7 @@ pub struct SideFileHeader {
 }
 
 impl SideFileHeader {
-    /// The bytes on disk.
+    /// Encodes the header as it is stored on disk.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = [&[0; FIXED_BYTES], self.topic_name.as_bytes()].concat();
         put(&mut out, MAGIC_AT, &MAGIC.to_le_bytes());
@@ -118,7 +118,7 @@ pub enum SideItem {
     Lost(Range<i64>),
 }
 
-/// Reads a side file with bounded memory. After a corrupt part it goes on at the next valid entry.
+/// Reads a side file with bounded memory. After a corrupt part it continues at the next valid entry.
 pub struct SideFileReader<R> {
     source: R,
     buffer: BytesMut,

@@ -1,5 +1,5 @@
-//! The transactions of a partition, as a checkpoint has them: the open ones, those whose marker a cut may
-//! remove, and the aborted ones.
+//! The transactions of a partition, as they are stored in a checkpoint: the open ones, those whose marker a
+//! cut may remove, and the aborted ones.
 
 use super::fields::{FormatError, i64_at, u32_at};
 use crate::partition::transactions::{AbortedTransaction, EndedTransaction, Transactions};

@@ -20,7 +20,7 @@ const _: () = assert!(CRC + 4 == WATERMARK_BYTES && 512_usize.is_multiple_of(WAT
 pub struct Watermark {
     /// The partition.
     pub id: PartitionId,
-    /// The high watermark, as far as the log was on stable storage.
+    /// The high watermark, limited to the part of the log that was on stable storage.
     pub offset: i64,
     /// The leader epoch of the record before that offset; -1 if it is not known.
     pub leader_epoch: i32,
@@ -29,7 +29,7 @@ pub struct Watermark {
 }
 
 impl Watermark {
-    /// The bytes on disk. `salt` is that of the shard's journal.
+    /// Encodes the entry as it is stored on disk. `salt` is that of the shard's journal.
     pub fn encode(&self, salt: u64) -> [u8; WATERMARK_BYTES] {
         let mut out = [0; WATERMARK_BYTES];
         put(&mut out, TOPIC, &self.id.topic.to_le_bytes());

@@ -12,11 +12,11 @@ use crate::partition::Partition;
 pub(crate) struct Committer {
     pub(crate) journal: RefCell<Journal>,
     pub(crate) files: JournalFiles,
-    /// There is something to commit, or the store is closing.
+    /// Notified when there is something to commit, or the store is closing.
     pub(crate) wake: Notify,
-    /// A commit has ended, the disk is full, or the store has failed.
+    /// Notified when a commit has ended, the disk is full, or the store has failed.
     pub(crate) committed: Notify,
-    /// An append that was refused may succeed now.
+    /// Notified when an append that was refused may succeed.
     pub(crate) room: Notify,
     /// Partitions with batches that have become durable or were refused.
     advanced: RefCell<Vec<Rc<Partition>>>,

@@ -7,7 +7,7 @@ use ringlog_protocol::batch::{self, BatchError, BatchHeader};
 use crate::format::envelope::{ENVELOPE_BYTES, EntryKind, Envelope, PREFIX_BYTES};
 use crate::types::PartitionId;
 
-/// The number of bytes that are copied, and then summed while they are still in the L1 cache.
+/// The number of bytes that are copied, and then checksummed while they are still in the L1 cache.
 const COPY_STEP_BYTES: usize = 16 << 10;
 
 /// Copies a batch to the end of `out`, as an entry. Returns the checksum of the envelope. After an error,

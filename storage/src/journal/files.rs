@@ -134,7 +134,7 @@ impl JournalFiles {
         self.state.borrow().free.is_empty()
     }
 
-    /// Whether the journal has no file at all, because the start has found no space for one.
+    /// Whether the journal has no file at all, because the disk had no space at startup for one.
     pub(crate) fn are_none(&self) -> bool {
         let state = self.state.borrow();
         state.active.is_none() && state.free.is_empty() && state.full.is_empty()
@@ -162,7 +162,7 @@ pub(crate) async fn make(dir: &Path, number: u32, file_bytes: u64) -> Result<Jou
     let options = OpenOptions::new().write(true).create(true).truncate(true).direct(true);
     let file = File::open(&temporary, &options).await.map_err(StoreError::io("creating", &temporary))?;
     if let Err(error) = fill(&file, file_bytes).await {
-        // The disk may be full, and other files need the space.
+        // Remove the incomplete file: the disk may be full, and other files need the space.
         let _ = fs::remove_file(&temporary).await;
         return Err(StoreError::io("writing", &temporary)(error));
     }
@@ -192,7 +192,7 @@ fn temporary(path: &Path) -> PathBuf {
 }
 
 async fn fill(file: &File, file_bytes: u64) -> std::io::Result<()> {
-    // This fails early if there is not enough space.
+    // Allocate first, so that a full disk is noticed before the zeros are written.
     match file.allocate(0, file_bytes).await {
         Err(error) if error.kind() == ErrorKind::Unsupported => {}
         allocated => allocated?,

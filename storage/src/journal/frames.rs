@@ -43,21 +43,22 @@ pub(crate) struct SealedFrame {
     /// Slices that follow each other in memory. Together they are whole blocks.
     pub(crate) pieces: Vec<Bytes>,
     pub(crate) bytes: usize,
-    /// Another frame was being written when this one was taken.
+    /// Another frame was still being written when the write of this frame began.
     pub(crate) overlaps: bool,
     partitions: Vec<PartitionEnd>,
 }
 
 struct OpenFrame {
     sequence: u64,
-    /// Taken from the front of the frame with the first entry, and filled in when the frame is sealed.
+    /// The memory for the frame's header. It is split off with the first entry, and filled in when the frame
+    /// is sealed.
     header: BytesMut,
-    /// The first piece is reserved for the header.
+    /// The slices of the frame. The first one is reserved for the header.
     pieces: Vec<Bytes>,
     bytes: usize,
     chain: Chain,
     partitions: Vec<PartitionEnd>,
-    /// The length for which the journal files have space.
+    /// The largest length of this frame for which the journal files have space.
     most_bytes: usize,
     /// A client waits until the frame is durable.
     commit_requested: bool,
@@ -100,7 +101,7 @@ struct KeptRoom {
 }
 
 impl KeptRoom {
-    /// The bytes that a log must leave free.
+    /// The bytes of the kept room that `log` must not use.
     fn closed_to(self, log: PartitionId) -> usize {
         match self.first {
             Some((first, _)) if first == log => 0,
@@ -145,7 +146,7 @@ impl Journal {
         }
     }
 
-    /// Goes on after the frames of an earlier start, which are on stable storage.
+    /// Continues the sequence after frame `last` of an earlier start. Those frames are on stable storage.
     pub(crate) fn resume_after(&mut self, last: CommitSeq) {
         assert_eq!(self.next, 1, "no frame was opened yet");
         (self.durable, self.next) = (last.0, last.0 + 1);
@@ -298,8 +299,8 @@ impl Journal {
         assert!(need + frame::END_BYTES <= self.memory.spare(), "room was made for the entry");
     }
 
-    /// Adds the bytes that were written last to the open frame. Returns them, whether they are the first
-    /// there, and whether a commit was due before.
+    /// Adds the bytes that were written last to the open frame. Returns these bytes, whether they are the
+    /// first item of the frame, and whether a commit was already due.
     fn add_to_frame(&mut self, crc: u32) -> (Bytes, bool, bool) {
         let open = self.open.as_mut().expect("room was made in an open frame");
         let first = open.pieces.is_empty();
@@ -392,7 +393,8 @@ impl Journal {
     }
 }
 
-/// Records that the partition is durable up to `end` when the frame is. The partition keeps its index there.
+/// Records that the partition is durable up to `end` as soon as the frame is durable. The partition stores
+/// its position in the frame's list, so that no search is needed.
 fn track(open: &mut OpenFrame, partition: &Rc<Partition>, end: i64) {
     let (sequence, slot) = partition.frame_slot();
     if sequence == open.sequence {

@@ -5,7 +5,7 @@
 //!   a block boundary. So a commit is one write without a copy.
 //! - `bytes <= limit`, except for a single chunk larger than the limit next to the open one, and for entries
 //!   that the journal keeps room for.
-//! - The same holds for [`MAX_UNFLUSHED_BYTES`], and the chunks from the oldest unflushed one on.
+//! - With the same exceptions, [`MAX_UNFLUSHED_BYTES`] limits the chunks from the oldest unflushed one on.
 //! - The chunks with a partition's entries have increasing numbers, in the order of the entries. So the open
 //!   chunk gets a new number when memory is added whose entries are before its next ones.
 //! - Only the oldest chunk is evicted, and only when all its entries are in segments or their partitions are
@@ -34,7 +34,8 @@ impl Chunk {
 }
 
 pub(crate) struct LogMemory {
-    /// The oldest chunks, which were found flushed, and their bytes. They stay only for readers.
+    /// The oldest chunks, which are known to be flushed, and their total size. They are kept only for
+    /// readers.
     cached: VecDeque<Chunk>,
     cached_bytes: u64,
     /// The newer chunks. All chunks are sorted by their numbers.
@@ -46,7 +47,7 @@ pub(crate) struct LogMemory {
     next_id: ChunkId,
     bytes: u64,
     limit: u64,
-    /// The most by which `bytes` was over the limit. See [`LogMemory::exceed`].
+    /// The largest amount by which `bytes` has exceeded the limit. See [`LogMemory::exceed`].
     excess: u64,
     /// Bytes of chunks opened since the last call of [`LogMemory::take_growth`].
     growth: u64,
@@ -116,7 +117,8 @@ impl LogMemory {
         (self.bytes, self.excess) = (bytes, bytes.saturating_sub(self.limit));
     }
 
-    /// Only a single chunk may be larger than the limit, next to the open one.
+    /// Asserts that log memory is within its limit. Only a single chunk besides the open one may exceed the
+    /// limit.
     fn check_bound(&self) {
         assert!(
             self.bytes <= self.limit + self.excess || self.chunks.len() <= 1,

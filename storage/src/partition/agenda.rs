@@ -23,8 +23,8 @@ use crate::types::PartitionId;
 /// The time of a partition that is not in the agenda.
 pub(crate) const NEVER: i64 = i64::MAX;
 
-/// The partitions that retention has to check, and when. It has times of the [age clock](AgeClock), because
-/// ages decide what is due.
+/// The partitions that retention has to check, and when. The times are on the [age clock](AgeClock), because
+/// the age of records decides what is due.
 #[derive(Default)]
 pub(crate) struct Agenda {
     due: RefCell<BTreeSet<(i64, PartitionId)>>,
@@ -32,14 +32,14 @@ pub(crate) struct Agenda {
     age_ms: Cell<i64>,
     wall_ms: Cell<i64>,
     clock: AgeClock,
-    /// The changes of the clock that [`Agenda::is_outdated`] has reported.
+    /// The number of clock changes that [`Agenda::is_outdated`] has reported.
     changes: Cell<u64>,
     wake: Notify,
 }
 
 impl Agenda {
-    /// The time of the last round on the wall clock, to note when something happened. It needs no system
-    /// call, and is as exact as the interval of the rounds.
+    /// The time of the last round on the wall clock, for use as a cheap timestamp. It needs no system call,
+    /// and is as exact as the interval of the rounds.
     pub(crate) fn wall_ms(&self) -> i64 {
         self.wall_ms.get()
     }
@@ -100,7 +100,7 @@ impl Agenda {
         self.wake.notified()
     }
 
-    /// Notify it to start a round soon.
+    /// The notification that starts a round of retention soon.
     pub(crate) fn wake(&self) -> &Notify {
         &self.wake
     }

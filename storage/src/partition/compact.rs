@@ -1,4 +1,4 @@
-//! What compaction needs of a partition.
+//! The methods of a partition that compaction uses.
 
 use std::collections::HashSet;
 use std::rc::Rc;
@@ -7,7 +7,7 @@ use super::Partition;
 use crate::segment::{Segment, SegmentContext};
 
 impl Partition {
-    /// The offset up to which this start has compacted the log.
+    /// The offset up to which the log was compacted since the broker started.
     pub(crate) fn compacted_end(&self) -> i64 {
         self.upkeep.compacted_end.get()
     }
@@ -40,7 +40,7 @@ impl Partition {
         self.files.named_from.get()
     }
 
-    /// The frame with the record of the last cut.
+    /// The sequence number of the frame with the last cut record.
     pub(crate) fn last_cut(&self) -> u64 {
         self.last_cut.get()
     }
@@ -55,14 +55,14 @@ impl Partition {
         self.files.named_from.set(base_offset);
     }
 
-    /// Lets compaction look at the partition, if the topic wants that.
+    /// Queues the partition for compaction, if its topic is compacted.
     pub(super) fn note_compactable(&self) {
         if self.config().compaction.is_some() {
             self.shared.compactable.add(self.id());
         }
     }
 
-    /// For new segments that will take the place of others.
+    /// The context for the segments that compaction writes. Their files have temporary names.
     pub(crate) fn compaction_context(&self) -> SegmentContext {
         SegmentContext { is_prepared: true, ..self.segment_context() }
     }
@@ -74,7 +74,7 @@ impl Partition {
         of_partition.filter_map(|(_, state)| Some(state.batches.back()?.base_offset)).collect()
     }
 
-    /// Whether these segments are consecutive ones of the log.
+    /// Whether the log still has exactly these segments, one after the other.
     pub(crate) fn has_segments(&self, wanted: &[Rc<Segment>]) -> bool {
         let segments = self.files.segments.borrow();
         let from = segments.partition_point(|segment| segment.base_offset() < wanted[0].base_offset());
@@ -84,7 +84,7 @@ impl Partition {
             && found.iter().zip(wanted).all(|(found, wanted)| Rc::ptr_eq(found, wanted))
     }
 
-    /// A compacted segment when its file has the final name.
+    /// Creates the segment that stands for `compacted` after its file was renamed to the final name.
     pub(crate) fn in_place(&self, compacted: &Segment) -> Rc<Segment> {
         let (base_offset, end_offset) = (compacted.base_offset(), compacted.end_offset());
         let written = compacted.written();
@@ -100,7 +100,7 @@ impl Partition {
         drop(segments);
         old.iter().for_each(|segment| segment.retire());
         self.shared.cache.forget(self.id());
-        // Readers get the compacted records.
+        // Drop the uncompacted entries from memory, so that readers get the compacted records.
         self.tail.borrow_mut().remove_until(end_offset);
     }
 }

@@ -1,4 +1,4 @@
-//! The partitions that compaction has to look at. The others cost it nothing.
+//! The partitions that compaction has to check. Other partitions cost compaction nothing.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use ringlog_reactor::{Notified, Notify};
 
 use crate::types::PartitionId;
 
-/// The partitions that compaction has to look at.
+/// The partitions that compaction has to check.
 #[derive(Default)]
 pub(crate) struct Compactable {
     ids: RefCell<BTreeSet<PartitionId>>,

@@ -25,7 +25,7 @@ impl Partition {
         self.ends.durable_end.get() == self.ends.log_end.get() && !self.is_written_directly()
     }
 
-    /// Whether the log may be cut. `is_unclean`: also below its high watermark.
+    /// Whether the log may be cut. With `is_unclean`, it may also be cut below its high watermark.
     pub(crate) fn check_cut(&self, to: i64, is_unclean: bool) -> Result<(), CutError> {
         self.check_reset()?;
         let (start, end, high_watermark) =
@@ -55,7 +55,8 @@ impl Partition {
     /// Fails if `to` is not between two batches.
     #[boxed_lazily]
     pub async fn check_boundary(&self, to: i64) -> Result<(), CutError> {
-        // Compaction may have put one empty batch in the place of several, and the cut is within it.
+        // Do not use `read_for_replica`: it shortens an empty batch of compaction, and so would hide that
+        // `to` is inside that batch.
         let read = match self.read_below(Partition::log_end, to, 1).await {
             Err(ReadError::Deleted) => return Err(CutError::Deleted),
             read => read?,
@@ -134,7 +135,7 @@ impl Partition {
         self.note_rolled();
     }
 
-    /// Sets the frame with the record of the last cut, for a start that goes on with its old journal.
+    /// Sets the frame with the record of the last cut, for a start that resumes the old journal.
     pub(crate) fn set_last_cut(&self, sequence: u64) {
         self.last_cut.set(sequence);
     }

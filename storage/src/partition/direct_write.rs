@@ -46,12 +46,12 @@ impl Partition {
         }
     }
 
-    /// The bytes that no write has taken yet.
+    /// The bytes in the runs for which no write has started yet.
     pub(crate) fn pending_bytes(&self) -> usize {
         self.runs.borrow().bytes
     }
 
-    /// The first offset that no write has taken yet.
+    /// The first offset for which no write has started yet.
     pub(crate) fn pending_start(&self) -> i64 {
         let runs = self.runs.borrow();
         let first = runs.sealed.front().or(runs.open.as_ref().map(|open| &open.run));
@@ -161,7 +161,7 @@ impl Partition {
         Some(taken)
     }
 
-    /// The disk is full: removes from the log the batches that no write has taken. Batches that were
+    /// The disk is full: removes from the log the batches for which no write has started. Batches that were
     /// acknowledged early stay, together with other batches in the same run. Returns whether any batch was
     /// removed. Then all appends fail until [`Partition::take_refused`] was called.
     pub(crate) fn refuse_unwritten(&self) -> bool {
@@ -205,7 +205,7 @@ impl Partition {
         segment.map(|segment| SegmentCommit { id: self.id(), segment, next_offset })
     }
 
-    /// The entries that no write has taken, oldest first.
+    /// The entries for which no write has started, oldest first.
     pub(crate) fn pending_entries(&self) -> Vec<Bytes> {
         let from = self.pending_start();
         let tail = self.tail.borrow();

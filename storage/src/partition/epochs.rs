@@ -3,8 +3,8 @@
 //!
 //! Invariants:
 //! - Epochs and offsets increase from one entry to the next.
-//! - They are derived from the batches of the log. A checkpoint keeps a copy, so that a start does not read
-//!   the complete log.
+//! - The entries are derived from the batches of the log. A checkpoint keeps a copy, so that a start does not
+//!   read the complete log.
 //! - There are at most [`MAX_EPOCHS`] entries; the oldest are dropped. So the first entry can be after the
 //!   start of the log. The batches before it have an earlier epoch that is not known.
 

@@ -162,7 +162,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Whether anything was flushed since the start.
+    /// Whether anything was flushed since the broker started.
     pub(crate) fn has_grown(&self) -> bool {
         self.grown.get()
     }

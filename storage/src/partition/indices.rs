@@ -10,20 +10,20 @@ struct Numbers {
     next: usize,
 }
 
-/// Gives out numbers. Clones share them.
+/// Allocates small unique numbers. Clones share the same pool.
 #[derive(Clone, Default)]
 pub(crate) struct Indices {
     numbers: Rc<RefCell<Numbers>>,
 }
 
-/// A number. It is returned when it is dropped.
+/// An allocated number. Dropping it returns the number to the pool.
 pub(crate) struct Index {
     number: usize,
     of: Indices,
 }
 
 impl Indices {
-    /// A number that is not in use.
+    /// Allocates a number that is not in use.
     pub(crate) fn take(&self) -> Index {
         let numbers = &mut *self.numbers.borrow_mut();
         let number = numbers.free.pop().unwrap_or_else(|| {

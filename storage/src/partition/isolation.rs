@@ -62,7 +62,7 @@ impl Partition {
         producers.get(self.id(), id).map(|state| (state.epoch, state.next_sequence))
     }
 
-    /// All producers that are remembered.
+    /// All idempotent producers that the partition remembers.
     pub fn producers(&self) -> Vec<ActiveProducer> {
         let producers = self.shared.producers.borrow();
         let describe = |(id, state): (i64, ProducerState)| ActiveProducer {
@@ -76,7 +76,7 @@ impl Partition {
         producers.of_partition(self.id(), i64::MAX).map(describe).collect()
     }
 
-    /// Notes a batch that was appended, if it belongs to a transaction or ends one.
+    /// Updates the transactions with an appended batch, if it belongs to a transaction or ends one.
     pub(crate) fn note_transaction(&self, header: &BatchHeader, batch: &[u8]) {
         if header.is_transactional() {
             let mut transactions = self.transactions.borrow_mut();

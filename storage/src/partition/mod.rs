@@ -179,9 +179,9 @@ struct FolderState {
     named_from: Cell<i64>,
 }
 
-/// What retention and compaction know of a partition.
+/// The state of retention and compaction for one partition.
 struct Upkeep {
-    /// The offset up to which this start has compacted the log.
+    /// The offset up to which the log was compacted since the broker started.
     compacted_end: Cell<i64>,
     /// Compaction removes no tombstones.
     keeps_deletes: Cell<bool>,
@@ -189,8 +189,8 @@ struct Upkeep {
     held_from: Cell<i64>,
     /// The time at which retention checks the partition.
     retention_due: Cell<i64>,
-    /// The leader's start, if it is flushed here and waits for a sync. An idle log has no other reason for
-    /// one.
+    /// The leader's start offset, if it is flushed here but not synced yet. Retention then syncs the log,
+    /// because nothing else syncs an idle log.
     unsynced_start: Cell<Option<i64>>,
     /// The time since which there are unflushed entries, in Unix milliseconds. It is as exact as the interval
     /// of retention, and has no meaning without such entries.
@@ -211,17 +211,17 @@ pub struct Partition {
     epochs: RefCell<Epochs>,
     /// The last leader epoch, or -1 if none is known.
     last_epoch: Cell<i32>,
-    /// The frame with the record of the last cut.
+    /// The sequence number of the frame with the last cut record.
     last_cut: Cell<u64>,
-    /// Entries were flushed since the start.
+    /// Entries were flushed since the broker started.
     grown: Cell<bool>,
     /// The entries in memory come from recovery. They are in the old journal, and it is not known whether
     /// they are on stable storage there.
     is_replayed: Cell<bool>,
     tail: RefCell<Tail>,
-    /// In a box, because most partitions have none.
+    /// Why the partition is quarantined, if it is. Boxed, because most partitions are not.
     quarantine: RefCell<Option<Box<Quarantine>>>,
-    /// In a box for the same reason.
+    /// The partition's transactions. Boxed, because most partitions have none.
     transactions: RefCell<Option<Box<Transactions>>>,
     runs: RefCell<Runs>,
     /// Notifies the task that writes the runs.
@@ -309,7 +309,7 @@ impl Partition {
             watermark_noted: Cell::new(false),
         };
         *partition.files.segments.borrow_mut() = partition.known_segments(point, sealed);
-        // The journal may have had a reset.
+        // A reset in the journal may have moved the start offset past the end of the remote part.
         partition.set_disk_start(point.start_offset);
         partition.check();
         partition
@@ -385,7 +385,7 @@ impl Partition {
         Ref::map(self.config.borrow(), |config| &**config)
     }
 
-    /// Changes the settings. They apply to new records, and for all segments.
+    /// Changes the settings. They apply to new records, and to all segments.
     ///
     /// # Panics
     /// If `ack` or `is_replicated` changes, because the high watermark depends on them.
@@ -396,7 +396,7 @@ impl Partition {
             self.set_remote_part(None);
         }
         self.config.replace(config);
-        // Other queues may hold the records now. Their task notices the change.
+        // The list `retention_queues` may have changed. The task of the queues notices the change.
         self.upkeep.held_from.set(0);
         self.readers.notify_all();
         self.note_compactable();
@@ -537,8 +537,8 @@ impl Partition {
         self.readers.notify_all();
     }
 
-    /// Quarantines the partition, because acknowledged data is lost or corrupt. The next start does the same,
-    /// unless its segments are whole then and it does not lack its end.
+    /// Quarantines the partition, because acknowledged data is lost or corrupt. The quarantine remains after
+    /// a restart, unless the segments are intact then and `lacks_end` is false.
     pub(crate) fn quarantine_for_good(&self, reason: &str, lacks_end: bool) {
         reached("partition quarantined");
         *self.quarantine.borrow_mut() =

@@ -7,8 +7,9 @@
 //!   forgotten here too.
 //! - The last [`REMEMBERED_BATCHES`] batches of each producer and partition are remembered. A producer has at
 //!   most that many in flight, so a batch that is sent again is always one of them.
-//! - At most [`MAX_PRODUCERS`] are remembered: those that have written last.
-//! - The numbers of a named producer go on in a new epoch, and it is remembered for longer.
+//! - At most [`MAX_PRODUCERS`] producers are remembered: those that have written most recently.
+//! - The sequence numbers of a named producer continue in a new epoch. Named producers are also remembered
+//!   for longer.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -39,7 +40,7 @@ pub enum SequenceError {
     /// The producer is not known, and this is not its first batch.
     #[error("the producer is not known, but its batch has sequence {0} instead of 0")]
     Unknown(i32),
-    /// Another batch of the producer has its sequence number.
+    /// A different batch of the producer already has this sequence number.
     #[error("another batch of the producer already has the sequence {0}")]
     Reused(i32),
     /// The producer has a later epoch.
@@ -76,7 +77,7 @@ pub struct ProducerState {
     pub batches: VecDeque<ProducedBatch>,
 }
 
-/// A producer of a partition, for people who look for hanging transactions.
+/// A producer of a partition, as shown to operators who search for hanging transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ActiveProducer {
     /// The producer's id.
@@ -101,7 +102,7 @@ impl Producers {
     /// Checks whether a batch is the next of its producer. Returns its offsets if it is in the log already.
     ///
     /// # Errors
-    /// When it is neither the next batch nor one in the log.
+    /// When the batch is neither the next batch nor one in the log.
     pub fn check(
         &self,
         partition: PartitionId,
@@ -124,8 +125,8 @@ impl Producers {
             reached("batch sent again was in the log");
             return Ok(Some(*batch));
         }
-        // Sequence numbers start again at 0 after the largest one. A number up to half of the range below the
-        // next one is an old one.
+        // Sequence numbers wrap to 0 after the largest one. A number counts as old if it is at most half of
+        // the range below the expected one.
         let is_before = (expected.wrapping_sub(sequence) & i32::MAX) <= i32::MAX / 2;
         Err(match epoch == state.epoch && is_before {
             true => SequenceError::Duplicate(sequence),
@@ -164,15 +165,15 @@ impl Producers {
             base_offset: header.base_offset,
             last_offset: header.last_offset(),
         });
-        // Compaction may have removed records.
+        // Use the offsets and not the record count, because compaction may have removed records.
         state.next_sequence = stamp.sequence_after(header.last_offset_delta + 1);
         state.last_write_ms = now_ms;
         state.check();
         true
     }
 
-    /// A marker has ended a transaction. If it has a later epoch, batches of the earlier ones are refused
-    /// from now on.
+    /// Handles the marker that ends a transaction. If the marker has a later epoch, batches of earlier epochs
+    /// are refused from now on.
     fn end_transaction(&mut self, partition: PartitionId, marker: ProducerStamp, now_ms: i64) {
         let state = self.state_of(partition, marker, now_ms);
         if marker.epoch > state.epoch {
@@ -185,7 +186,7 @@ impl Producers {
         state.last_write_ms = now_ms;
     }
 
-    /// The state of a producer. It may be new.
+    /// The state of a producer. It is created if the producer is not known.
     fn state_of(&mut self, partition: PartitionId, stamp: ProducerStamp, now_ms: i64) -> &mut ProducerState {
         let key = (partition, stamp.id);
         if self.known.len() >= MAX_PRODUCERS && !self.known.contains_key(&key) {
@@ -229,7 +230,7 @@ impl Producers {
         })
     }
 
-    /// A state with the producers of one partition only.
+    /// Creates a table with the producers of only one partition.
     pub fn of(partition: PartitionId, producers: Vec<(i64, ProducerState)>) -> Producers {
         let mut all = Producers::default();
         all.restore(partition, producers);
@@ -242,7 +243,7 @@ impl Producers {
     }
 
     /// Forgets producers that have not written for a long time. None of their batches can still be in flight.
-    /// `age_of` returns the age of something that was noted at a time, in milliseconds.
+    /// `age_of` converts a wall clock time to an age in milliseconds.
     pub fn expire(&mut self, age_of: impl Fn(i64) -> i64) {
         let kept_ms = |id| match is_named(id) {
             true => NAMED_PRODUCER_EXPIRES_AFTER_MS,
@@ -251,7 +252,8 @@ impl Producers {
         self.known.retain(|(_, id), state| age_of(state.last_write_ms) < kept_ms(*id));
     }
 
-    /// Makes room. It removes an eighth of all producers at once, because it has to search for the oldest.
+    /// Forgets the least recently active eighth of all producers. Many are removed at once, because finding
+    /// the oldest needs a search.
     fn forget_oldest(&mut self) {
         // Named producers are removed last.
         let time = |id, state: &ProducerState| (is_named(id), state.last_write_ms);

@@ -87,12 +87,12 @@ impl Partition {
         self.try_read_for_client(offset..self.high_watermark(), max_bytes)
     }
 
-    /// [`Partition::read_committed`] without waiting. `None` if that must be called.
+    /// [`Partition::read_committed`] without waiting. After `None`, call that method.
     pub fn try_read_committed_tail(&self, offset: i64, max_bytes: usize) -> Option<ReadBatches> {
         self.try_read_for_client(offset..self.last_stable_offset(), max_bytes)
     }
 
-    /// [`Partition::read_for_replica`] without waiting. `None` if that must be called.
+    /// [`Partition::read_for_replica`] without waiting. After `None`, call that method.
     pub fn try_read_tail_for_replica(&self, offset: i64, max_bytes: usize) -> Option<ReadBatches> {
         self.try_read_below(self.log_end(), offset, max_bytes).map(|read| begun_at(offset, read))
     }
@@ -107,11 +107,11 @@ impl Partition {
         self.try_read_into(&mut read, offsets, max_bytes).map(|()| read)
     }
 
-    /// As [`Partition::try_read_tail`], into the memory of an earlier result. For a client, `offsets` must
-    /// end at the high watermark or before it.
+    /// As [`Partition::try_read_tail`], but reuses the memory of an earlier result. For a client, `offsets`
+    /// must end at the high watermark or before it.
     #[inline]
     pub fn try_read_into(&self, read: &mut ReadBatches, offsets: Range<i64>, max_bytes: usize) -> Option<()> {
-        // The disk has empty batches at the offsets of a restore.
+        // Restored offsets are read from the object store: the local log has only empty batches for them.
         (offsets.start >= self.remote.restored_end())
             .then(|| self.try_read_memory(read, offsets, max_bytes))?
     }
@@ -132,8 +132,8 @@ impl Partition {
         self.tail.borrow().read(read, until, max_bytes)
     }
 
-    /// The size of the batches from `offset` on and before `until`. It counts no further than `enough`.
-    /// `None` if they are not in memory.
+    /// The size of the batches from `offset` on and before `until`. Counting stops at `enough` bytes. `None`
+    /// if the batches are not in memory.
     pub fn bytes_in_memory(&self, offset: i64, until: i64, enough: usize) -> Option<usize> {
         if offset >= until {
             return Some(0);
@@ -196,7 +196,7 @@ impl Partition {
         }
         let start = segment.search_start(offset).await?;
         match segment.read_run(start, offset, COLD_READ_BYTES).await {
-            // The index may be wrong.
+            // The index may be wrong, so rebuild it and read again.
             Err(SegmentError::Damaged(_)) if segment.distrust_index().await? => {
                 let start = segment.search_start(offset).await?;
                 segment.read_run(start, offset, COLD_READ_BYTES).await
@@ -357,8 +357,8 @@ impl Partition {
     }
 }
 
-/// Compaction may have put one empty batch in the place of several. A replica that has some of them gets the
-/// rest.
+/// If the first batch is empty and begins before `offset`, shortens it to begin at `offset`. Compaction can
+/// replace several batches with one empty batch, and a replica may already have some of them.
 fn begun_at(offset: i64, mut read: ReadBatches) -> ReadBatches {
     let first = read.batches.first().and_then(|batch| BatchHeader::parse(batch).ok());
     if let Some(first) = first.filter(|first| first.base_offset < offset && first.record_count == 0) {

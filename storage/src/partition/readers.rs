@@ -1,4 +1,5 @@
-//! The tasks that wait for more records of a partition. This needs only a pointer until there is one.
+//! The tasks that wait for more records of a partition. The state takes only one pointer until the first task
+//! waits.
 //!
 //! Invariant: a task that waits for some bytes is woken at the latest when they may be read. Tested by
 //! `a_task_is_woken_when_its_bytes_may_be_read`.
@@ -33,14 +34,14 @@ impl Readers {
         waiting.for_bytes.notified()
     }
 
-    /// A batch is in the log.
+    /// Records that a batch of `bytes` bytes was appended.
     pub fn appended(&self, bytes: usize) {
         if let Some(Waiting { missing, .. }) = self.0.get().map(Box::as_ref) {
             missing.set(missing.get().map(|missing| missing.saturating_sub(bytes)));
         }
     }
 
-    /// The high watermark has grown.
+    /// Call it when the high watermark has increased. It wakes the tasks whose wait is over.
     pub fn advanced(&self) {
         match self.0.get() {
             Some(waiting) if waiting.missing.get() == Some(0) => self.notify_all(),

@@ -1,4 +1,4 @@
-//! What a partition knows of its copy in an object store.
+//! The state of a partition's copy in the object store.
 //!
 //! Invariants:
 //! - The object store has every offset from the start of the whole log up to the start on the disk. One
@@ -34,7 +34,7 @@ impl Partition {
         (self.start_offset()..self.local_start()).contains(&offset)
     }
 
-    /// What the object store has.
+    /// The part of the log that the object store has.
     pub fn remote_part(&self) -> Option<Ref<'_, RemotePart>> {
         Ref::filter_map(self.remote.part.borrow(), Option::as_deref).ok()
     }
@@ -45,10 +45,10 @@ impl Partition {
         self.remote.version.get()
     }
 
-    /// Replaces the remote part. Without one, the log begins where it does on the disk.
+    /// Replaces the remote part. With `None`, the log begins at its first offset on the local disk.
     ///
     /// # Panics
-    /// If the part is impossible, or ends before the log on the disk begins.
+    /// If the part is invalid, or ends before the log on the disk begins.
     pub fn set_remote_part(&self, part: Option<RemotePart>) {
         if self.remote_part().as_deref() == part.as_ref() {
             return;
@@ -77,7 +77,7 @@ impl Partition {
         }
     }
 
-    /// Takes the remote part of the leader. It may end after this log.
+    /// Adopts the leader's remote part, which may end after this replica's log.
     pub fn follow_remote_part(&self, new: RemotePart) {
         if new.end < self.disk_start() {
             // An earlier leader has uploaded more than the current leader knows.
@@ -94,7 +94,8 @@ impl Partition {
         self.shared.remote.urgent.set(self.shared.remote.changes.get());
     }
 
-    /// This node begins to lead. After an unclean election, the object store may have more than its log.
+    /// Limits the remote part to the local log when this node becomes the leader. After an unclean election,
+    /// the object store may have records that the log lacks.
     pub(super) fn end_remote_part_in_log(&self) {
         if self.role() != Role::Follows && !self.config().is_restoring && !mutant("cut-keeps-remote-end") {
             let (end, committed) = (self.log_end(), self.high_watermark());
@@ -102,8 +103,8 @@ impl Partition {
         }
     }
 
-    /// Lets the log on the disk begin at this offset. If the object store lacks records before it, the whole
-    /// log begins there.
+    /// Sets the start offset on the local disk. If the object store lacks records before this offset, it also
+    /// becomes the start of the whole log.
     pub(super) fn set_disk_start(&self, start: i64) {
         if self.remote_part().is_some_and(|part| part.end < start) {
             self.change_remote_part(|part| part.begin_at(start));
@@ -111,7 +112,8 @@ impl Partition {
         self.ends.start.set(start);
     }
 
-    /// Compaction may change only what the object store has, so that it gets each record and each tombstone.
+    /// The offset up to which compaction may change the log. If the log is uploaded, compaction waits for the
+    /// upload, so that the object store gets every record and tombstone.
     pub(crate) fn compactable_end(&self) -> i64 {
         match self.remote_part() {
             Some(part) => part.end,
@@ -173,8 +175,8 @@ impl Partition {
         }
     }
 
-    /// Searches the offsets that only the object store has. The store gets a request only if it can have the
-    /// answer.
+    /// Searches by time in the offsets that only the object store has. No request is sent if all these
+    /// records are older than `time_ms`.
     pub(super) async fn remote_offset_for_time(&self, time_ms: i64) -> Result<Option<(i64, i64)>, ReadError> {
         if !self.is_remote(self.start_offset())
             || self.remote_part().is_some_and(|part| part.newest_ms < time_ms)

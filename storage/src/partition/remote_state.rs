@@ -9,20 +9,20 @@ use crate::remote::{RemotePart, RemoteReader};
 #[derive(Default)]
 pub(crate) struct SharedRemote {
     pub(crate) reader: RefCell<Option<Rc<dyn RemoteReader>>>,
-    /// The leaders upload, so compaction waits for them.
+    /// Leaders upload their logs, so compaction waits for the uploads.
     pub(crate) has_uploads: Cell<bool>,
     /// Counts the changes of all remote parts.
     pub(crate) changes: Cell<u64>,
-    /// The last change that a checkpoint has.
+    /// The value of `changes` that the last checkpoint includes.
     pub(crate) stored: Cell<u64>,
-    /// The last change that a follower must store before any further batch.
+    /// The value of `changes` that a follower must store before it appends another batch.
     pub(crate) urgent: Cell<u64>,
 }
 
 /// The remote part of a partition. Two of its offsets are also here, because each request needs them.
 pub(super) struct Remote {
     pub(super) part: RefCell<Option<Box<RemotePart>>>,
-    /// `i64::MAX` without a part.
+    /// The start offset of the remote part; `i64::MAX` if there is no remote part.
     pub(super) start: Cell<i64>,
     restored_end: Cell<i64>,
     /// Counts the changes of the remote part; 0 if there was never a part.

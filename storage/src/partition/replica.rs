@@ -30,7 +30,7 @@ impl Partition {
         (offset + 1..i64::MAX).contains(&self.ends.replicated_end.get())
     }
 
-    /// The high watermark as it is stored: as far as the log is on stable storage.
+    /// The high watermark to store. It is limited to the part of the log that is on stable storage.
     pub(crate) fn watermark(&self) -> Watermark {
         let (id, offset) = (self.id(), self.high_watermark().min(self.durable_end()));
         Watermark {

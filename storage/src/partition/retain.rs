@@ -12,8 +12,8 @@
 //! - A record's own timestamp counts, but within limits. Times before 1970 are ignored, and no time is later
 //!   than the last write to the segment. So one record with a wrong timestamp cannot keep the others.
 //! - With `retention.ms`, records stay in the journal alone, and a segment takes new records, at most for one
-//!   grain ([`grain_ms`]) and one round. A segment is removed as a whole, so this limits how much too long a
-//!   record stays. With compaction, this time is at most that of the rules.
+//!   grain ([`grain_ms`]) and one round. A segment is removed as a whole, so this limits how long a record
+//!   stays after it has expired. With compaction, the time is at most `segment_ms`.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -27,7 +27,7 @@ use crate::limits::{EAGER_FLUSH_BYTES, MIN_RETENTION_GRAIN_MS, RETENTION_GRAINS,
 use crate::partition::agenda::NEVER;
 use crate::segment::{FlushEntry, Segment, SegmentError};
 
-/// How long a segment takes new records, if they are kept for `keep_ms`.
+/// The grain: how long a segment accepts new records, if records are kept for `keep_ms`.
 fn grain_ms(keep_ms: i64) -> i64 {
     (keep_ms / RETENTION_GRAINS).max(MIN_RETENTION_GRAIN_MS)
 }
@@ -49,7 +49,8 @@ struct Expired {
 }
 
 impl Partition {
-    /// The limits of local retention, in milliseconds and in bytes. They hold only with an object store.
+    /// The limits of local retention, in milliseconds and in bytes. They apply only to a log that has a
+    /// remote part and is not compacted.
     fn local_limits(&self) -> (Option<u64>, Option<u64>) {
         let config = self.config();
         let holds = self.remote_part().is_some() && config.compaction.is_none();
@@ -120,7 +121,7 @@ impl Partition {
         self.has_unflushed() && !self.is_written_directly() && self.segment_ms().is_some_and(flush)
     }
 
-    /// A time of the wall clock on the age clock.
+    /// Converts a time of the wall clock to the age clock.
     fn aged(&self, wall_ms: i64) -> i64 {
         self.shared.agenda.clock().convert(wall_ms)
     }
@@ -190,7 +191,7 @@ impl Partition {
             self.sync().await?;
         }
         if self.remote_version() != version {
-            // The expired segments were chosen for another remote part.
+            // The remote part has changed since the expired segments were chosen, so check again.
             self.schedule_retention(i64::MIN);
             return Ok(Vec::new());
         }
@@ -213,7 +214,7 @@ impl Partition {
     }
 
     /// Whether the unflushed entries must be written to a segment soon. Retention by size removes only
-    /// segments, so with it they may not wait for a checkpoint.
+    /// segments, so with that setting the entries must not wait for a checkpoint.
     pub(crate) fn is_to_flush(&self) -> bool {
         let unflushed = self.unflushed_bytes();
         unflushed >= EAGER_FLUSH_BYTES
@@ -229,10 +230,11 @@ impl Partition {
         segments + self.unflushed_bytes() as u64
     }
 
-    /// The oldest segments, if they are expired. On a full disk, local retention keeps none.
+    /// The oldest segments, as far as they are expired. On a full disk, local retention expires every sealed
+    /// segment that the object store has.
     async fn expired(&self, now_ms: i64, is_disk_full: bool) -> Expired {
         let segments = self.segments();
-        // What is only in the journal does not count: a crash may take the last part of it.
+        // Entries that are only in the journal do not count, because a crash may lose the last of them.
         let mut kept_bytes: u64 = segments.iter().map(|segment| segment.written()).sum();
         let remote_ms = self.remote_part().map(|part| part.newest_ms);
         let mut expired = Expired {
@@ -261,8 +263,8 @@ impl Partition {
         expired
     }
 
-    /// Whether the whole log may begin after a segment. The earlier records in the object store go with it,
-    /// and the newest of those has the time `remote_ms`.
+    /// Whether retention may move the start of the whole log past `segment`. That also removes the earlier
+    /// records in the object store; `remote_ms` is the time of the newest of them.
     async fn is_over_total(
         &self,
         segment: &Segment,
@@ -283,7 +285,7 @@ impl Partition {
             || !is_held && (too_many || !keeps_remote && self.is_expired(segment, keep_ms, now_ms).await)
     }
 
-    /// Whether a segment may leave the disk, because the object store has it.
+    /// Whether local retention may remove `segment` from the disk. The object store must have it.
     async fn is_over_local(
         &self,
         segment: &Segment,
@@ -304,9 +306,9 @@ impl Partition {
         if self.config().retention_queues.is_empty() { i64::MAX } else { self.upkeep.held_from.get() }
     }
 
-    /// The queues of [`retention_queues`](crate::PartitionConfig::retention_queues) have durably finished all
-    /// records before this offset, so retention may remove those. A new role or new settings set it back to
-    /// 0.
+    /// Records that the queues of [`retention_queues`](crate::PartitionConfig::retention_queues) have durably
+    /// finished all records before this offset, so retention may remove those. A new role or new settings
+    /// reset the offset to 0.
     pub fn hold_from(&self, offset: i64) {
         let before = self.upkeep.held_from.replace(offset);
         let is_freed = |segment: &Rc<Segment>| (before + 1..=offset).contains(&segment.end_offset());
@@ -322,7 +324,7 @@ impl Partition {
         }
     }
 
-    /// Whether this node decides what is removed, and not a leader.
+    /// Whether this node decides what retention removes. A follower leaves that to its leader.
     fn retains_by_itself(&self) -> bool {
         self.role.get() != Role::Follows || mutant("follower-retains-by-itself")
     }

@@ -35,7 +35,7 @@ impl AbortedTransaction {
     }
 }
 
-/// A transaction whose marker a cut may remove from the log, or is not in a checkpoint yet.
+/// An ended transaction whose marker a cut may still remove, or whose marker is not in a checkpoint yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EndedTransaction {
     /// The transaction's producer.
@@ -51,14 +51,14 @@ pub struct EndedTransaction {
 pub struct Transactions {
     /// The first offset of each open transaction, by its producer.
     open: BTreeMap<i64, i64>,
-    /// Oldest marker first.
+    /// The ended transactions, oldest marker first.
     ended: VecDeque<EndedTransaction>,
-    /// Oldest marker first.
+    /// The aborted transactions, oldest marker first.
     aborted: VecDeque<AbortedTransaction>,
 }
 
 impl Transactions {
-    /// The transactions that a checkpoint has. `None` if they are impossible.
+    /// Restores the transactions from a checkpoint. `None` if they are inconsistent.
     pub fn restore(
         open: Vec<(i64, i64)>,
         ended: Vec<EndedTransaction>,
@@ -85,7 +85,7 @@ impl Transactions {
         self.open.iter().map(|(producer, first)| (*producer, *first))
     }
 
-    /// The ended transactions whose marker may not stay, in the order of their markers.
+    /// The ended transactions whose marker a cut may still remove, in the order of their markers.
     pub fn ended(&self) -> impl ExactSizeIterator<Item = &EndedTransaction> {
         self.ended.iter()
     }
@@ -95,7 +95,7 @@ impl Transactions {
         self.aborted.iter()
     }
 
-    /// Whether nothing is known.
+    /// Whether there is no open, ended or aborted transaction.
     pub fn is_empty(&self) -> bool {
         self.open.is_empty() && self.ended.is_empty() && self.aborted.is_empty()
     }
@@ -121,7 +121,7 @@ impl Transactions {
         debug_assert!(self.open.values().copied().all(is_in_log), "an open transaction begins in the log");
     }
 
-    /// Notes a batch of a transaction, or the marker that it has instead.
+    /// Records a batch of a transaction. If the batch has a `marker`, the transaction ends.
     pub fn note(&mut self, header: &BatchHeader, marker: Option<Marker>) {
         let Some(Marker { producer_id: producer, first_offset, is_commit, .. }) = marker else {
             if !header.is_control() {
@@ -169,13 +169,15 @@ impl Transactions {
         self.open.retain(|_, first| *first < offset);
     }
 
-    /// Forgets what is not needed any more: markers before `kept` stay in the log, and it begins at `start`.
+    /// Forgets the ended transactions with a marker before `kept`, which no cut can remove, and the aborted
+    /// ones with a marker before `start`, the start of the log.
     pub fn forget(&mut self, kept: i64, start: i64) {
         while self.ended.pop_front_if(|ended| ended.marker < kept).is_some() {}
         while self.aborted.pop_front_if(|aborted| aborted.marker < start).is_some() {}
     }
 
-    /// What was known when the log ended at `offset`. No cut removes a marker before `high_watermark`.
+    /// The transactions as they were when the log ended at `offset`. Ended transactions with a marker before
+    /// `high_watermark` are left out, because no cut removes these markers.
     pub fn as_of(&self, offset: i64, high_watermark: i64) -> Transactions {
         let mut before = self.clone();
         before.cut(offset);
@@ -218,7 +220,7 @@ mod tests {
         transactions.note(&header, Marker::read(&header, &batch));
     }
 
-    /// Offsets 0 to 7: 1 and 2 begin, 1 aborts, 3 begins, 2 commits, 3 aborts, 1 begins again.
+    /// Offsets 0 to 7: producers 1 and 2 begin, 1 aborts, 3 begins, 2 commits, 3 aborts, 1 begins again.
     fn example() -> Transactions {
         let mut all = Transactions::default();
         produce(&mut all, 1, 0);

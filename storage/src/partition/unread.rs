@@ -1,4 +1,4 @@
-//! What a reader has left to read.
+//! The end offset and the timestamps of the records that a reader has not read yet.
 
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_reactor::{boxed, timeout};
@@ -7,10 +7,10 @@ use super::Partition;
 use crate::limits::REMOTE_END_WITHIN;
 
 impl Partition {
-    /// The offset after the last record that a reader gets: the high watermark, without the ends of
-    /// transactions that come directly before it. A reader that waits for the record before the high
-    /// watermark would wait forever. If the log cannot be read, it is the high watermark. The object store is
-    /// not asked: an end of a transaction that only it has counts as a record.
+    /// The offset after the last record that a reader gets. This is the high watermark minus the transaction
+    /// markers directly before it: a reader that waited for a marker would wait forever. If the log cannot be
+    /// read, the result is the high watermark. The object store is not read, so a marker that is only there
+    /// counts as a record.
     #[boxed]
     pub async fn local_records_end(&self) -> i64 {
         self.records_end_from(self.local_start()).await
@@ -27,9 +27,9 @@ impl Partition {
         timeout(REMOTE_END_WITHIN, self.records_end_from(self.start_offset())).await.unwrap_or(local_end)
     }
 
-    /// Searches back to `start`.
+    /// Searches backwards from the high watermark to `start` for the end of the last batch with records.
     async fn records_end_from(&self, start: i64) -> i64 {
-        /// Enough for the ends of some transactions.
+        /// The size of one read: enough for several transaction markers.
         const READ_BYTES: usize = 16 << 10;
         let end = self.high_watermark();
         let (mut upper, mut step) = (end, 1);
@@ -55,7 +55,8 @@ impl Partition {
     }
 
     /// The largest timestamp in the first batch with records from `offset` on. `None` if there is none, or
-    /// the log cannot be read. It asks no object store, so a remote offset gets the newest time there.
+    /// the log cannot be read. The object store is not read: for a remote offset, the result is the newest
+    /// timestamp of the remote records.
     #[boxed]
     pub async fn time_at(&self, mut offset: i64) -> Option<i64> {
         let remote_ms = self.remote_part().map(|part| part.newest_ms).filter(|ms| (0..i64::MAX).contains(ms));

@@ -22,7 +22,7 @@ use ringlog_reactor::marks::{mutant, reached};
 
 type Partitions = BTreeMap<PartitionId, Rc<Partition>>;
 
-/// Writes everything in the journals after the checkpoints to segments, and syncs these.
+/// Writes all journal entries that the checkpoints do not cover to segments, and syncs the segments.
 pub(super) async fn apply(
     journals: &Journals,
     plan: &Plan,

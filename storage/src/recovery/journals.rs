@@ -146,7 +146,7 @@ struct FoundFile {
     number: u32,
     path: PathBuf,
     bytes: u64,
-    /// The length in its own header.
+    /// The length that the file's header states.
     stated: Option<u64>,
     is_readable: bool,
 }
@@ -172,8 +172,8 @@ impl OldJournal {
         }
     }
 
-    /// Reports when frames are missing that the checkpoint knows. The file with the last known frame can only
-    /// be overwritten with newer frames.
+    /// Reports corruption if frames that the checkpoint knows are missing. The file with the last known frame
+    /// is overwritten only by newer frames, so that frame or a newer one must exist.
     fn find_lost_end(&mut self, summary: &mut RecoverySummary) {
         let known = self.checkpoint.journal_from - 1;
         let (newest, _) = self.newest;
@@ -235,11 +235,11 @@ impl OldJournal {
         }
     }
 
-    /// Cuts files without needed frames down to their headers, because a start on a full disk needs the
+    /// Truncates files without needed frames to their headers, because a start on a full disk needs the
     /// space. Both copies of the checkpoint must agree that the frames are not needed, because another try
-    /// could use either copy. The newest frame stays: it proves that the end of the journal is there. The new
-    /// length is written to the header first, because a file that is shorter than its header says counts as
-    /// corrupt.
+    /// could use either copy. The newest frame stays: it proves that the end of the journal is not lost. The
+    /// new length is written to the header first, because a file that is shorter than its header says counts
+    /// as corrupt.
     async fn cut_free_files(&self) -> Result<(), StoreError> {
         let is_needed =
             |file: usize| self.newest.1 == file || self.frames.iter().any(|frame| frame.file == file);

@@ -8,8 +8,8 @@
 //!   journal. If it was changed, that is corruption.
 //! - An incomplete frame ends the journal if there is no later frame: it was never acknowledged. If there is
 //!   a later frame, the incomplete one had been durable, so this is corruption.
-//! - Corruption is reported, and quarantines all partitions that may be incomplete. Nothing of these is
-//!   written, moved or deleted.
+//! - Corruption is reported, and quarantines all partitions that may be incomplete. No file of these
+//!   partitions is written, moved or deleted.
 //! - Recovering twice has the same result as recovering once. The needed files of the old generation are only
 //!   read, and the new checkpoint is written last.
 //! - On a full disk, `resume` leaves the entries in the old journals.
@@ -51,19 +51,19 @@ pub(crate) use recovered::ResumedJournal;
 pub use summary::{Damage, RecoverySummary};
 pub(crate) use survey::{Survey, survey};
 
-/// Where a recovery finds space for the entries of the journals. A node tries the ways in this order.
+/// Where recovery finds space for the entries of the journals. A node tries these strategies in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Way {
     /// The entries are moved into segments, and a new generation begins.
     InFreeSpace,
-    /// The entries stay where they are, and the previous generation goes on. The node must have as many
+    /// The entries stay where they are, and the previous generation is resumed. The node must have as many
     /// shards as it had. [`StoreConfig::generation`] is only the leader epoch, and its folder is not needed.
     InOldJournals,
     /// A new generation begins, with the space of reserves and of journal files: see [`recover`].
     AtAnyCost,
-    /// Instead of the first way, if the node has as many shards as it had. A journal then has only partitions
-    /// of its own shard, so no other one is read unless this shard finds corruption.
+    /// Used instead of `InFreeSpace` if the node has as many shards as it had. A journal then has only
+    /// partitions of its own shard, so no other one is read unless this shard finds corruption.
     FromOwnJournal,
 }
 
@@ -124,7 +124,7 @@ async fn give_up_reserves(config: &StoreConfig) {
     }
 }
 
-/// With [`Way::AtAnyCost`], it removes files at once that are otherwise removed later.
+/// Makes one attempt to recover. With [`Way::AtAnyCost`], it removes unneeded files at once instead of later.
 async fn recover_once(
     config: StoreConfig,
     partitions: Vec<PartitionSpec>,
@@ -142,8 +142,8 @@ async fn recover_once(
         shared.agenda.clock().last_known(written_ms);
     }
     if states.values().any(|state| state.is_cut) {
-        // A cut record may not be on stable storage yet, if its process was killed before the sync. But it
-        // must be there before the files are changed.
+        // A cut record may be unsynced if the broker was killed. It must be on stable storage before the
+        // files are changed.
         journals.sync().await?;
     }
     for state in states.values().filter(|state| state.is_whole_again) {

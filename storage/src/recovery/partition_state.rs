@@ -38,9 +38,9 @@ use crate::types::PartitionId;
 /// The state of one partition before the replay.
 pub(crate) struct PartitionState {
     pub(crate) spec: PartitionSpec,
-    /// How far its segments are synced, by the checkpoint and later segment commit records.
+    /// How far the segments are synced, according to the checkpoint and later segment commit records.
     pub(crate) point: PartitionPoint,
-    /// How far its segments are synced, by the checkpoint alone.
+    /// How far the segments are synced, according to the checkpoint alone.
     checkpointed: PartitionPoint,
     /// No readable checkpoint names the partition, and one checkpoint is lost.
     is_lost: bool,
@@ -148,8 +148,8 @@ pub(crate) async fn inspect(
             && state.point.next_offset == 0
             && plan.ends.get(&state.spec.id).is_none_or(|end| *end == 0)
         {
-            // A creation that is undone removes the empty segment, which a checkpoint may have named
-            // meanwhile.
+            // If the creation of a partition is rolled back, its empty segment is removed, although a
+            // checkpoint may already name it.
             state.point.active = None;
         }
         if !has_files && state.point.active.is_some() && !state.was_quarantined {
@@ -157,7 +157,7 @@ pub(crate) async fn inspect(
         }
         state.aside_dirs.extend(folders.aside_of(state.spec.id));
     }
-    // A check needs no write access.
+    // The offline check needs no write access.
     let options = OpenOptions::new().read(true).write(!thorough);
     let mut checked = check_active_segments(states, shared, options).await?;
     for (id, state) in states {
@@ -173,7 +173,7 @@ pub(crate) async fn inspect(
         state.find_lost_end(end, shared, summary).await?;
         state.check_last_part(end, shared, summary).await?;
         if state.is_quarantined() && end > state.point.next_offset {
-            // A start does not write these entries to the segments.
+            // A start does not replay the journal for a quarantined partition, so its log lacks the end.
             state.point.lacks_end = true;
             summary.journal_damaged = true;
         }
@@ -315,7 +315,7 @@ impl PartitionState {
         active == Some(base_offset) || self.sealed.iter().any(|(base, _)| *base == base_offset)
     }
 
-    /// Lists the folder. Returns false if it is empty, or a link that leads nowhere.
+    /// Lists the folder. Returns false if it is empty, missing, or a dangling link.
     async fn look(&mut self, summary: &mut RecoverySummary) -> Result<bool, RecoveryError> {
         let entries = match fs::read_dir(&self.dir).await {
             Ok(entries) => entries,
@@ -347,9 +347,9 @@ impl PartitionState {
     /// Handles a file of the partition that could not be read. `end` is the end of the log with all entries
     /// of the journals.
     ///
-    /// If the disk cannot read a part of it, the other partitions need not wait: only this one is
-    /// quarantined. But then the journals must not have entries that belong after its segments, because a
-    /// start leaves them out. Replicas have them too.
+    /// After a media error, only this partition is quarantined, and the start continues. A start does not
+    /// replay entries of a quarantined partition. So this is allowed only if the journals have no entries
+    /// after its segments, or if other replicas have them too.
     pub(super) fn unreadable(
         &mut self,
         path: PathBuf,
@@ -366,7 +366,7 @@ impl PartitionState {
         Ok(())
     }
 
-    /// Ends the log at a cut that the journal has. Everything that is kept is in segments before it.
+    /// Applies a cut record of the journal. All entries that the cut keeps are already in segments.
     pub(super) fn cut(&mut self, cut: &CutRecord) {
         let to = cut.end;
         for point in [&mut self.point, &mut self.checkpointed] {

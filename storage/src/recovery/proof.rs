@@ -43,7 +43,7 @@ struct Proof {
 }
 
 impl PartitionState {
-    /// Takes the log from its segments, up to the last batch without a gap before it.
+    /// Rebuilds the end of the log from its segments alone, up to the last batch without a gap before it.
     pub(super) async fn take_from_segments(&mut self, shared: &Shared) {
         for found in self.found.clone().into_iter().rev() {
             let base_offset = found.base_offset;
@@ -78,7 +78,7 @@ impl PartitionState {
         shared: &Shared,
         summary: &mut RecoverySummary,
     ) -> Result<(), RecoveryError> {
-        // Segments still have the entries that a cut has removed from the log. They would count as a proof.
+        // After a cut, segments still contain the removed entries, which would wrongly count as proof.
         if self.is_quarantined() || self.is_cut || mutant("lost-end-ignored") {
             return Ok(());
         }

@@ -1,11 +1,12 @@
 //! Examines partitions again that an earlier start has quarantined.
 //!
 //! Rules:
-//! - A file that was missing or unreadable then may be whole now: it had another owner, or its disk was not
-//!   mounted. If the segments have everything up to the end that the checkpoint names, no record is lost and
-//!   no offset was given twice. So the quarantine ends.
+//! - A file that was missing or unreadable then may be intact now: it had the wrong owner, or its disk was
+//!   not mounted. If the segments have everything up to the end that the checkpoint names, no record is lost
+//!   and no offset was given twice. So the quarantine ends.
 //! - If the journal had records after that end, they are lost, and the quarantine stays. Older releases did
-//!   not store this. It shows in journals that were kept as damaged, and in old frames of the journal files.
+//!   not store this. The loss can be seen from journals that were kept as corrupt, and from old frames in the
+//!   journal files.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +60,7 @@ impl PartitionState {
     }
 }
 
-/// Ends the quarantine of partitions that may be whole, until a check finds corruption. Call it when the
+/// Ends the quarantine of partitions that may be intact, until a check finds corruption. Call it when the
 /// journals were verified, and before the segments are.
 pub(super) async fn examine(
     config: &StoreConfig,
@@ -69,7 +70,7 @@ pub(super) async fn examine(
     for state in states.values_mut() {
         // A reset in the journal may have ended the quarantine already.
         state.was_quarantined = state.point.quarantined;
-        // The corruption up to here is that of the journals.
+        // All corruption that was found so far is in the journals, so the end of the log is lost.
         state.point.lacks_end |= state.damage.is_some();
     }
     if !states.values().any(PartitionState::may_be_whole) {
@@ -98,7 +99,7 @@ async fn ends_of_old_frames(journals: &Journals) -> Result<BTreeMap<PartitionId,
                 continue;
             }
             let len = entry.len.min(MAX_JOURNAL_FILE_BYTES) as usize;
-            // What cannot be read proves nothing.
+            // Skip a file that cannot be opened: it proves nothing.
             let Ok(file) = open_file(&path, &OpenOptions::new().read(true)).await else { continue };
             let Ok(bytes) = file.read_at(BytesMut::with_capacity(len), 0, len).await else { continue };
             let frames = (0..bytes.len()).step_by(BLOCK_BYTES).map(|at| &bytes[at..]);

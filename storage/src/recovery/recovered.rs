@@ -19,11 +19,11 @@ pub struct Recovered {
     pub(crate) journal_damaged: bool,
     /// Segment files that were put aside, of partitions without corruption.
     pub(crate) unsynced: Vec<PathBuf>,
-    /// The old journal, if the shard goes on with it. Otherwise all entries are in segments.
+    /// The old journal, if the shard resumes it. Otherwise all entries are in segments.
     pub(crate) resumed: Option<ResumedJournal>,
 }
 
-/// The journal of the previous generation, with which a shard goes on.
+/// The journal of the previous generation, which a shard resumes.
 pub(crate) struct ResumedJournal {
     /// The files with needed frames, in order, each with its last frame.
     pub(crate) used: Vec<(PathBuf, CommitSeq)>,
@@ -54,7 +54,7 @@ impl Default for ResumedJournal {
 
 impl ResumedJournal {
     /// Adds the files without needed frames. `files` has all files with their lengths, by their numbers. A
-    /// start that was short of space may have cut some down to their headers.
+    /// start that was short of space may have truncated some to their headers.
     pub(super) fn add_other_files(&mut self, files: Vec<(PathBuf, u64)>, config: &StoreConfig) {
         let count = files.len() as u32;
         for (number, (path, bytes)) in (0..).zip(files) {

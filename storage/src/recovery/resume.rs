@@ -1,5 +1,5 @@
-//! A start on a full disk: the shard goes on with the journal of the previous generation, and its entries
-//! stay there and in log memory, as they did before the stop.
+//! A start on a full disk: the shard resumes the journal of the previous generation, and its entries stay
+//! there and in log memory, as they did before the stop.
 //!
 //! Invariants:
 //! - The node has as many shards as before, so a shard reads and changes only its own journal.
@@ -95,7 +95,7 @@ pub(super) async fn resume(
 }
 
 /// The journal files with their lengths, by their numbers. While a journal has no needed frames, an operator
-/// or a crash may have removed some, and the next recovery would take such a gap for corruption.
+/// or a crash may have removed some, and the next recovery would report such a gap as corruption.
 async fn number_files(dir: &Path) -> Result<Vec<(PathBuf, u64)>, RecoveryError> {
     let entries = list(dir).await?.into_iter();
     let numbered =
@@ -160,8 +160,8 @@ async fn frame_bytes(journal: &OldJournal, frame: &FrameAt) -> Result<u64, Recov
     }
 }
 
-/// Replaces the checkpoint, with the reserve. `has_news`: the old checkpoint must not stay, even on a full
-/// disk.
+/// Replaces the checkpoint, using the reserve if necessary. `has_news`: a quarantine has ended, so the old
+/// checkpoint must not stay, even on a full disk.
 async fn write_checkpoint(
     old: &OldJournal,
     journal: JournalIdentity,

@@ -11,7 +11,8 @@ pub struct Damage {
     pub path: PathBuf,
     /// The position in the file.
     pub offset: u64,
-    /// The partition that is quarantined because of it, if it belongs to this shard and is known.
+    /// The partition that is quarantined because of the corruption, if the partition belongs to this shard
+    /// and is known.
     pub partition: Option<PartitionId>,
     /// What is wrong.
     pub reason: String,

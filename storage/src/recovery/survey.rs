@@ -9,15 +9,15 @@ use crate::config::{PartitionSpec, StoreConfig};
 use crate::error::RecoveryError;
 use crate::partition::Shared;
 
-/// The state of the data directory, with all corruption.
+/// The state of the data directory, including all corruption that was found.
 pub(crate) struct Survey {
     pub(crate) journals: Journals,
     pub(crate) states: PartitionStates,
     pub(crate) plan: Plan,
 }
 
-/// Reads all journals, and looks at the partitions. Corruption is added to `summary`. With `thorough`, it
-/// also reads folders that are empty according to the checkpoint.
+/// Reads all journals, and inspects the partitions' folders. Corruption is added to `summary`. With
+/// `thorough`, it also reads folders that are empty according to the checkpoint.
 pub(crate) async fn survey(
     config: &StoreConfig,
     partitions: Vec<PartitionSpec>,
@@ -32,7 +32,7 @@ pub(crate) async fn survey(
 /// A [`survey`] with only this shard's journal, if that shows no corruption.
 ///
 /// The end of a quarantine also depends on frames of earlier generations, which may have had other numbers of
-/// shards. So they can be in the files of any journal.
+/// shards. So these frames can be in the files of any journal.
 pub(super) async fn survey_own(
     config: &StoreConfig,
     partitions: Vec<PartitionSpec>,

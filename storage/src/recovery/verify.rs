@@ -37,8 +37,8 @@ impl Tracked {
         Tracked { end: point.next_offset, suspect: false, last_cut: point.last_cut, may_be_cut: false }
     }
 
-    /// Notes that no entry is missing before the last one that was read. If a cut record may be lost, that is
-    /// not certain: later entries can directly follow those that the cut has removed.
+    /// Records that no entry is missing before the last one that was read. If a cut record may be lost, that
+    /// is not certain: later entries can directly follow those that the cut has removed.
     fn clear(&mut self) {
         self.suspect &= self.may_be_cut;
     }
@@ -47,8 +47,8 @@ impl Tracked {
 struct Verifier<'a> {
     states: &'a mut PartitionStates,
     tracked: BTreeMap<PartitionId, Tracked>,
-    /// The first corruption of each partition in the current journal. A later cut removes it, because
-    /// everything that was kept is in segments.
+    /// The first corruption of each partition in the current journal. A later cut record clears it, because
+    /// everything that the cut has kept is in segments.
     wrong: BTreeMap<PartitionId, Wrong>,
     followed_cuts: BTreeMap<PartitionId, Vec<FollowedCut>>,
     foreign: BTreeSet<PartitionId>,
@@ -197,8 +197,8 @@ impl Verifier<'_> {
         }
     }
 
-    /// Reports a corrupt batch that quarantines no partition of this shard. It is also in a segment, or
-    /// belongs to a deleted topic or another shard.
+    /// Reports a corrupt batch that quarantines no partition of this shard. Such a batch is also in a
+    /// segment, or belongs to a deleted topic or another shard.
     fn report_damaged_batch(&mut self, journal: &OldJournal, frame: &FrameAt, at: usize, entry: &Entry) {
         let path = journal.files[frame.file].clone();
         let reason = format!("the batch at offset {} of {} is damaged", entry.header.base_offset, entry.id());

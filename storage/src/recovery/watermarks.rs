@@ -20,7 +20,8 @@ use crate::format::watermark::{WATERMARK_BYTES, Watermark};
 use crate::partition::Partition;
 use crate::types::PartitionId;
 
-/// Call it after the replay. Without a readable file, the high watermarks of the checkpoint stay.
+/// Restores the high watermarks from their file. Call it after the replay. Without a readable file, the high
+/// watermarks of the checkpoint stay.
 pub(super) async fn restore(
     journals: &Journals,
     plan: &Plan,

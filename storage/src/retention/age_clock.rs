@@ -1,22 +1,23 @@
 //! Measures the age of records and files, although the wall clock can jump.
 //!
-//! Records and files have times of the wall clock. If that is eight days ahead for ten seconds, everything
-//! seems old enough to be removed. So ages are measured on the *age clock*. It begins with the time of the
-//! wall clock and then follows the monotonic clock, and times of the wall clock are converted to it.
+//! Records and files have times of the wall clock. If the wall clock is eight days ahead for ten seconds,
+//! everything seems old enough to be removed. So ages are measured on the *age clock*. It begins with the
+//! time of the wall clock and then follows the monotonic clock, and times of the wall clock are converted to
+//! it.
 //!
 //! Invariants:
 //! - The age clock never jumps.
 //! - When the wall clock jumps, nothing gets older because of that for an hour. Until then, of the old and
 //!   the new time, the earlier one counts. So a jump that is corrected within an hour removes nothing.
-//! - What was noted by this process while the wall clock was wrong keeps its true age.
+//! - A time that this process recorded while the wall clock was wrong still gives the true age.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use ringlog_reactor::{now, wall_clock_ms};
 
-/// A smaller difference between the two clocks is no jump: it is corrected at once. It comes from a slow
-/// clock, or from a process that was stopped for a moment.
+/// A smaller difference between the two clocks does not count as a jump: it is corrected at once. It comes
+/// from a slow clock, or from a process that was stopped for a moment.
 const JUMP_MS: i64 = 60_000;
 /// After this time, the new time of a wall clock that has jumped is accepted.
 const DOUBTED_FOR_MS: i64 = 60 * 60 * 1000;
@@ -26,7 +27,7 @@ const MOST_STRETCHES: usize = 16;
 /// A clock for the age of records that does not follow jumps of the wall clock. Each shard has one.
 #[derive(Default)]
 pub(crate) struct AgeClock {
-    /// `None` before the first look.
+    /// `None` until the clock is first read.
     clocks: RefCell<Option<Clocks>>,
 }
 
@@ -44,8 +45,8 @@ impl AgeClock {
         self.clocks.borrow().as_ref().map_or(wall_ms, |clocks| clocks.convert(wall_ms))
     }
 
-    /// The last time that is known from before this process, from a file. If it is long ago, either the
-    /// machine was off, or the wall clock is wrong now.
+    /// Sets the last wall clock time that is known from before this process, read from a file. If it is long
+    /// ago, either the machine was off, or the wall clock is wrong now.
     pub(crate) fn last_known(&self, wall_ms: i64) {
         self.now_ms();
         if let Some(clocks) = self.clocks.borrow_mut().as_mut() {
@@ -53,19 +54,19 @@ impl AgeClock {
         }
     }
 
-    /// Changes when the wall clock has jumped, and when a new time begins to count. Then converted times
-    /// change too.
+    /// A counter that increases when the wall clock jumps, and when its new time is accepted. Converted times
+    /// then change too.
     pub(crate) fn changes(&self) -> u64 {
         self.clocks.borrow().as_ref().map_or(0, |clocks| clocks.changes)
     }
 
-    /// Whether the wall clock has jumped, and its new time does not count yet.
+    /// Whether the wall clock has jumped, and its new time is not accepted yet.
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.clocks.borrow().as_ref().is_some_and(|clocks| clocks.doubted_until.is_some())
     }
 }
 
-/// A time without a jump of the wall clock. Its borders are times of the wall clock.
+/// A period without a jump of the wall clock. Its bounds are times of the wall clock.
 struct Stretch {
     from_ms: i64,
     until_ms: i64,
@@ -73,16 +74,16 @@ struct Stretch {
     ahead_ms: i64,
 }
 
-/// The state without the clocks of the machine.
+/// The state of the age clock. It gets the readings of the machine's clocks as arguments.
 struct Clocks {
     wall_ms: i64,
     monotonic_ms: i64,
     age_ms: i64,
-    /// The last stretch is the current one.
+    /// The periods between jumps. The last one is the current one.
     stretches: VecDeque<Stretch>,
-    /// How far the wall clock counts as ahead for times from before this process.
+    /// How far the wall clock is assumed to be ahead of the age clock, for times from before this process.
     ahead_ms: i64,
-    /// On the monotonic clock.
+    /// When the new time of the wall clock will be accepted after a jump, on the monotonic clock.
     doubted_until: Option<i64>,
     changes: u64,
 }
@@ -133,7 +134,7 @@ impl Clocks {
 
     fn convert(&self, wall_ms: i64) -> i64 {
         let noted = self.stretches.iter().rev().find(|stretch| {
-            // Some events are noted with the time of the last clock reading.
+            // The margin is needed because some events get the time of the last clock reading.
             (stretch.from_ms..=stretch.until_ms.saturating_add(JUMP_MS)).contains(&wall_ms)
         });
         wall_ms.saturating_sub(noted.map_or(self.ahead_ms, |stretch| stretch.ahead_ms))
@@ -208,7 +209,7 @@ mod tests {
         assert_eq!(age(&clocks, NOW - 31 * DAY), DAY);
         clocks.look(NOW + HOUR, HOUR);
         assert_eq!(age(&clocks, NOW - 31 * DAY), 31 * DAY + HOUR);
-        // After a short pause, or with a time in the future, the clock counts at once.
+        // After a short pause, or with a time in the future, the wall clock is accepted at once.
         for known in [NOW - HOUR, NOW + DAY] {
             let mut clocks = Clocks::new(NOW, 0);
             clocks.last_known(known);

@@ -11,8 +11,8 @@ use crate::partition::Partition;
 use crate::store::Store;
 
 impl Store {
-    /// Lets each log begin at its offset, or at its high watermark if that is earlier. One checkpoint has all
-    /// new starts on stable storage; the files before them are removed soon.
+    /// Moves the start of each log to the given offset, or to its high watermark if that is earlier. One
+    /// checkpoint makes all new start offsets durable; the files before them are removed soon.
     ///
     /// # Errors
     /// If the new starts cannot be made durable. After a full disk, it may be tried again.
@@ -24,7 +24,7 @@ impl Store {
         let done = async {
             let reached = |(partition, to): &(Rc<Partition>, i64)| partition.high_watermark().min(*to);
             let starts: Vec<_> = starts.iter().map(|start| (&start.0, reached(start))).collect();
-            // A checkpoint must name a start that is in its segments, so these get the records first.
+            // A start offset in a checkpoint must be within the segments, so flush the records first.
             let unflushed = starts.iter().filter(|(partition, to)| partition.advance_start(*to) < *to);
             let unflushed: BTreeMap<_, _> =
                 unflushed.map(|(partition, _)| (partition.id(), Rc::clone(partition))).collect_cold();

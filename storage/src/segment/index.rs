@@ -14,10 +14,10 @@ use crate::stats::count;
 /// The source for completing an index.
 #[derive(Clone, Copy)]
 enum Source<'a> {
-    /// The index file, and the segment for the rest.
+    /// Use the index file, and read the segment for the rest.
     File,
-    /// Only the segment. If there is corruption, the entries of an old index help to continue after it. They
-    /// are used only if the segment has a valid entry there.
+    /// Read only the segment. If there is corruption, the entries of an old index help to continue after it.
+    /// They are used only if the segment has a valid entry there.
     Segment { hints: &'a [IndexEntry] },
 }
 
@@ -32,7 +32,8 @@ impl Segment {
         Ok(self.index.borrow().search_start(offset).unwrap_or(first))
     }
 
-    /// Builds the index again without its file, if a part of it came from there. Returns whether it did.
+    /// Rebuilds the index from the segment, if a part of it was loaded from the index file. Returns whether
+    /// it was rebuilt.
     pub(crate) async fn distrust_index(&self) -> Result<bool, SegmentError> {
         if !self.index.borrow().from_file {
             return Ok(false);
@@ -99,9 +100,9 @@ impl Segment {
         let front = loaded.unwrap_or_else(|| Index::empty(self.base_offset));
         let mut front = self.scan(front, position, hints).await?;
         if front.next_offset < offset {
-            // Corruption ended the scan. The batches after it could have any timestamp, so the largest one is
-            // used: retention keeps the segment, and a search by time reads up to the corruption and reports
-            // it.
+            // Corruption ended the scan. The batches after it could have any timestamp, so the largest
+            // possible one is used: retention keeps the segment, and a search by time reads up to the
+            // corruption and reports it.
             front.max_timestamp = UNKNOWN_TIME;
         }
         if self.index.borrow().from_position == position {

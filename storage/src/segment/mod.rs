@@ -51,7 +51,7 @@ pub(crate) struct SegmentContext {
     pub(crate) counters: Rc<Counters>,
     pub(crate) pace: Rc<Pace>,
     pub(crate) descriptors: Rc<Descriptors>,
-    /// The files have temporary names: they will take the place of others.
+    /// The files have temporary names, because they will replace other segments.
     pub(crate) is_prepared: bool,
 }
 
@@ -90,7 +90,7 @@ pub(crate) struct Segment {
     /// The offset after the last record.
     end_offset: Cell<i64>,
     sealed: Cell<bool>,
-    /// The allocated length of the file, as far as this start knows.
+    /// The allocated length of the file, as far as this process knows.
     allocated: Cell<u64>,
     /// When the segment's first records arrived, in Unix milliseconds, if it is known.
     begun_ms: Cell<Option<i64>>,
@@ -101,7 +101,7 @@ pub(crate) struct Segment {
     index: RefCell<PartialIndex>,
     /// The last opened file. It may be closed already.
     open: RefCell<Option<Rc<OpenFile>>>,
-    /// The segment was removed from the log, or was replaced by one that ends earlier.
+    /// The segment was removed from the log, or was replaced by another segment.
     retired: Cell<bool>,
     /// Held while the file is opened and while the index is completed.
     opening: Permits,
@@ -194,13 +194,13 @@ impl Segment {
         Ok(written)
     }
 
-    /// Whether the times of its records are wrong, because the clock was not set. It is known after a call of
-    /// [`last_write_ms`](Segment::last_write_ms).
+    /// Whether the timestamps of the segment's records are wrong, because the clock was not set. It is known
+    /// after a call of [`last_write_ms`](Segment::last_write_ms).
     pub(crate) fn is_undated(&self) -> bool {
         self.is_undated.get()
     }
 
-    /// Records a write now.
+    /// Sets the time of the last write to now.
     fn note_write(&self) {
         self.last_write_ms.set(Some(wall_clock_ms()));
     }
@@ -223,12 +223,12 @@ impl Segment {
         self.retired.get()
     }
 
-    /// While the permit lives, the file is not opened.
+    /// Takes a lock that keeps other tasks from opening the file.
     pub(crate) async fn hold_opening(&self) -> Permit {
         self.opening.acquire().await
     }
 
-    /// While the permit lives, the index is not read from its file, and not written.
+    /// Takes a lock that keeps other tasks from reading or writing the index file.
     pub(crate) async fn hold_indexing(&self) -> Permit {
         self.indexing.acquire().await
     }
@@ -262,7 +262,8 @@ impl Segment {
         }
     }
 
-    /// The file, which stays open as long as the lease. Its header is checked when it is opened.
+    /// Returns a lease of the file, which stays open until the lease is dropped. Its header is checked when
+    /// it is opened.
     pub(crate) async fn file(&self) -> Result<Lease, SegmentError> {
         if let Some(lease) = self.lease() {
             return Ok(lease);

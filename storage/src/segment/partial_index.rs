@@ -15,7 +15,7 @@ pub(crate) struct PartialIndex {
     pub(super) index: Index,
     pub(super) from_position: u64,
     pub(super) from_offset: i64,
-    /// A part of it was read from a file, which may be wrong.
+    /// A part of the index was read from a file, which may be wrong.
     pub(super) from_file: bool,
 }
 

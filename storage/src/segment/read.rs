@@ -26,7 +26,7 @@ pub(crate) struct ReadRun {
     pub(crate) entries: Vec<ReadEntry>,
     /// The position after the last entry. There may be padding before the next one.
     pub(crate) next_position: u64,
-    /// The size of the memory that the entries keep.
+    /// The size of the buffer that the entries keep allocated.
     pub(crate) bytes: usize,
 }
 
@@ -85,7 +85,7 @@ impl Segment {
         }
     }
 
-    /// The bytes that work in the background may move now, if it wants `most`.
+    /// How many bytes background work may read or write in its next step: at most `most`.
     pub(crate) fn step_bytes(&self, most: usize) -> usize {
         self.context.pace.step(most)
     }

@@ -19,7 +19,7 @@ pub(crate) struct WalkedEntry {
     pub(crate) end: u64,
     pub(crate) kind: EntryKind,
     pub(crate) header: BatchHeader,
-    /// The end of a transaction, if the batch has one.
+    /// The transaction marker, if the batch is one.
     pub(crate) marker: Option<Marker>,
     /// Whether the batch's CRC matches.
     pub(crate) sound: bool,

@@ -151,7 +151,7 @@ impl Segment {
             self.allocated.set(until);
             return Ok(());
         };
-        // Some file systems do not support this. Then each write extends the file.
+        // Some file systems do not support `fallocate`. Then each write extends the file.
         if error.kind() == std::io::ErrorKind::Unsupported {
             self.allocated.set(u64::MAX);
             return Ok(());
@@ -159,8 +159,8 @@ impl Segment {
         let error = StoreError::io("allocating", self.path())(error);
         if error.is_disk_full() {
             reached("no space ahead of a large batch");
-            // A part of the space may be allocated, and other files need it more. All writes in progress end
-            // before `position`.
+            // Free the part that was allocated, because other files need the space more. All writes in
+            // progress end before `position`.
             file.will_write();
             file.truncate(position).await.map_err(StoreError::io("truncating", self.path()))?;
             self.allocated.set(position);

@@ -1,7 +1,7 @@
 //! Starts a store after its log was recovered.
 //!
 //! Invariant: this runs only after the metadata names the new generation durably. So nothing in the old
-//! journals is needed any more, unless the shard goes on with its old journal.
+//! journals is needed any more, unless the shard resumes its old journal.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -45,7 +45,7 @@ impl Recovered {
         if let Some(resumed) = resumed {
             missing = resume(&inner, resumed).await?;
         }
-        // The first free file gets its space before any flush does.
+        // Create the first free journal file now, before a flush can use up the disk space.
         if let Some(number) = missing.first().filter(|_| inner.committer.files.are_short()) {
             match checkpoint::make_file(&inner, *number).await {
                 Ok(()) => drop(missing.remove(0)),
@@ -105,15 +105,16 @@ impl Recovered {
     }
 }
 
-/// Records wait for these two tasks. A plain function compiles them in this crate, which all builds optimize.
-/// In the quick build, the caller of [`Recovered::activate`] compiles the other tasks.
+/// Starts the commit task and the flush task, which are on the path of every record. This function is not
+/// async, so both are compiled in this crate, which all builds optimize. In the quick build, the other tasks
+/// are compiled in the crate that calls [`Recovered::activate`].
 #[inline(never)]
 fn start_commits_and_flushes(inner: &Rc<Inner>) {
     spawn(commit::run(Rc::clone(inner))).detach();
     spawn(checkpoint::run(Rc::clone(inner))).detach();
 }
 
-/// Goes on with the journal of the previous generation. Returns the numbers of its missing files.
+/// Resumes the journal of the previous generation. Returns the numbers of its missing files.
 async fn resume(inner: &Inner, resumed: ResumedJournal) -> Result<Vec<u32>, StoreError> {
     let ResumedJournal { used, position, free, missing, journal_from, departed } = resumed;
     let last = used.last().map(|(_, last)| *last).unwrap_or_default();

@@ -77,7 +77,7 @@ impl Store {
         self.shorten(partition, record, || partition.check_reset().map(|()| true)).await
     }
 
-    /// `check` returns false if there is nothing left to do.
+    /// Carries out a cut or a reset. `check` returns false if there is nothing left to do.
     async fn shorten(
         &self,
         partition: &Rc<Partition>,
@@ -178,7 +178,7 @@ impl Inner {
     }
 }
 
-/// Does everything that is possible before the record: syncs what is kept, and creates the file of the next
+/// Does the steps before the cut record is appended: syncs what is kept, and creates the file of the next
 /// segment. Returns the temporary name of that file.
 async fn prepare(partition: &Rc<Partition>, record: &CutRecord) -> Result<PathBuf, StoreError> {
     let dir = partition.dir();

@@ -23,7 +23,8 @@ pub enum Health {
 pub(crate) struct HealthState {
     shard: u32,
     now: RefCell<Health>,
-    /// Notified when the disk becomes full too, because these events can then be delayed for a long time.
+    /// Notified after a failure, and also when the disk becomes full, which can delay the waiting tasks for a
+    /// long time.
     held_up: Vec<Notify>,
     /// Notified only after a failure.
     others: Vec<Notify>,
@@ -60,7 +61,7 @@ impl HealthState {
         self.failure().map_or(Ok(()), Err)
     }
 
-    /// Stops all acknowledgements forever.
+    /// Marks the storage as failed. It acknowledges nothing more until a restart.
     pub(crate) fn fail(&self, reason: String) {
         if self.failure().is_some() {
             return;

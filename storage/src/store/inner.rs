@@ -35,9 +35,9 @@ pub(crate) struct Inner {
     pub(crate) direct: DirectWriter,
     pub(crate) watermarks: WatermarkTable,
     pub(crate) health: HealthState,
-    /// Appends are refused.
+    /// The store is shutting down, so appends are refused.
     pub(crate) closing: Cell<bool>,
-    /// The tasks must end.
+    /// The store is closed, so its tasks must end.
     pub(crate) closed: Cell<bool>,
 }
 

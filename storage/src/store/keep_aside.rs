@@ -106,7 +106,7 @@ impl Store {
                     written => written,
                 };
                 if written.is_err() {
-                    // The disk may be full, and other files need the space.
+                    // Remove the incomplete file: the disk may be full, and other files need the space.
                     let _may_not_be_there = fs::remove_file(&incomplete).await;
                 }
                 written?;
@@ -147,7 +147,7 @@ impl Store {
             read.batches.iter().for_each(|batch| contents.add(partition, batch, &mut entries));
             take(entries.freeze(), position).await?;
             offset = read.next_offset;
-            // Reads from memory do not wait, and the core has other work.
+            // Yield, because reads from memory never wait, and the core has other work.
             yield_now().await;
         }
         Ok(contents)
@@ -165,11 +165,11 @@ impl Store {
         let (dir, path) = (layout::side_dir(data_dir), layout::incomplete_side_file(data_dir, header.id));
         let options = OpenOptions::new().write(true).create(true).truncate(true);
         let turn = self.inner.shared.folder_turn.take().await;
-        // The sync of an existing directory's entry may have failed.
+        // If the directory is empty, create it again: an earlier sync of its entry may have failed.
         remove_if_empty(&dir).await?;
         make_durable(&dir, data_dir).await?;
         let create = async || {
-            // On a full disk this fails before the space is taken from the logs.
+            // Allocate first: on a full disk this fails before the copy takes space from the logs.
             match fs::File::open(&path, &options).await?.allocate(0, contents.bytes).await {
                 Err(error) if error.kind() == ErrorKind::Unsupported => Ok(()),
                 allocated => allocated,
@@ -193,7 +193,7 @@ impl Store {
     }
 
     async fn name_side_file(&self, incomplete: &Path, path: &Path) -> Result<(), StoreError> {
-        // A failed sync of another shard could lose this directory entry.
+        // Take the lock, because a failed sync of another shard could lose this directory entry.
         let _turn = self.inner.shared.folder_turn.take().await;
         fs::rename(incomplete, path).await.map_err(StoreError::io("renaming", incomplete))?;
         let dir = layout::side_dir(&self.inner.config.data_dir);
@@ -201,7 +201,7 @@ impl Store {
     }
 }
 
-/// Compaction can replace batches between the two passes.
+/// The error for a log that has changed between the two passes, because compaction has replaced batches.
 fn changed() -> CutError {
     ReadError::Io("it changed while it was copied into a side file".to_owned()).into()
 }

@@ -43,7 +43,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// The leader epoch of this start.
+    /// The leader epoch of partitions that this node leads alone. It increases at every start.
     pub fn leader_epoch(&self) -> i32 {
         self.inner.shared.leader_epoch
     }
@@ -53,7 +53,7 @@ impl Store {
         self.inner.partitions.borrow().get(&id).cloned()
     }
 
-    /// The partition with the next id after `before`, or the first one. For a walk with pauses.
+    /// The partition with the next id after `before`, or the first one. Use it to iterate across awaits.
     pub fn partition_after(&self, before: Option<PartitionId>) -> Option<Rc<Partition>> {
         let from = before.map_or(Bound::Unbounded, Bound::Excluded);
         self.inner.partitions.borrow().range((from, Bound::Unbounded)).next().map(|(_, next)| Rc::clone(next))
@@ -66,7 +66,7 @@ impl Store {
 
     /// Creates a partition. Its folder is created with its first segment. The folder of its topic must exist:
     /// see [`make_topic`](crate::make_topic). If this node had the partition before, call [`Store::reset`]
-    /// next. If it was deleted recently, it accepts no appends before that.
+    /// next. If the partition was deleted recently, it accepts no appends before the reset.
     pub fn create_partition(&self, spec: PartitionSpec) -> Result<Rc<Partition>, StoreError> {
         TopicName::check(&spec.topic_name)?;
         let id = spec.id;
@@ -159,9 +159,9 @@ impl Store {
         Ok(self.appended(partition, header, bytes, None))
     }
 
-    /// Appends a batch of the partition's leader. Its offsets, its leader epoch and all other bytes stay. It
-    /// may be any complete batch, also a compacted one, or one of a transaction or with control records. The
-    /// CRC is checked during the copy into log memory. It does not wait: see [`Store::append`].
+    /// Appends a batch of the partition's leader. Its offsets, its leader epoch and all other bytes are
+    /// unchanged. It may be any complete batch, also a compacted one, or one of a transaction or with control
+    /// records. The CRC is checked during the copy into log memory. It does not wait: see [`Store::append`].
     ///
     /// # Errors
     /// [`AppendError::Gap`] if the batch's base offset is not the log end, [`AppendError::StaleEpoch`] if its
@@ -227,8 +227,8 @@ impl Store {
 
     /// Records that all in-sync replicas have a partition's log up to `end`, in memory or on stable storage,
     /// as the topic requires. The high watermark moves as far as this node has the log, now and later, and
-    /// never decreases. [`Store::advanced`] then reports the partition, and it is on stable storage a
-    /// moment later. It has no effect if there are no replicas.
+    /// never decreases. [`Store::advanced`] then reports the partition, and the new high watermark is stored
+    /// a moment later. It has no effect if there are no replicas.
     pub fn advance_high_watermark(&self, partition: &Rc<Partition>, end: i64) {
         self.inner.watermarks.note(partition);
         if partition.replicated(end) {
@@ -260,7 +260,7 @@ impl Store {
         self.check_up_to(partition, batch, partition.config().max_batch_bytes as usize)
     }
 
-    /// As [`Store::check`], with another limit than that of the topic.
+    /// As [`Store::check`], with a size limit other than the topic's.
     #[inline]
     pub fn check_up_to(
         &self,
@@ -293,7 +293,7 @@ impl Store {
     /// the producer's next batch, which may be appended.
     ///
     /// # Errors
-    /// When it is neither the next batch nor one in the log.
+    /// When the batch is neither the next batch nor one in the log.
     pub fn find_duplicate(
         &self,
         partition: &Partition,
@@ -347,8 +347,8 @@ impl Store {
         Ok(self.appended(partition, header, batch.len(), Some(journaled.sequence)))
     }
 
-    /// Appends the end of a transaction. Its first offset is set here. It does not wait: see
-    /// [`Store::append`].
+    /// Appends the marker that ends a transaction, and sets the transaction's first offset in it. It does not
+    /// wait: see [`Store::append`].
     pub fn append_marker(
         &self,
         partition: &Rc<Partition>,
@@ -394,9 +394,8 @@ impl Store {
         Appended { base_offset: header.base_offset, last_offset: header.last_offset(), commit }
     }
 
-    /// Keeps some room in the journal for this partition only. So it accepts small batches when the disk is
-    /// full, for as long as there is such room. There is one such partition in a store, and all state
-    /// logs share a second such room.
+    /// Reserves room in the journal for this partition, so that it accepts small batches on a full disk until
+    /// that room is used. Only one partition of a store has such room. All state logs share a second one.
     pub fn keep_room_for(&self, partition: &Partition) {
         let file_bytes = self.inner.config.journal_file_bytes as usize;
         let bytes = KEPT_JOURNAL_BYTES.min(file_bytes / 8) / BLOCK_BYTES * BLOCK_BYTES;
@@ -458,7 +457,7 @@ impl Store {
     }
 
     /// The age, in milliseconds, of an event at the wall clock time `noted_ms`. A jump of the wall clock
-    /// increases no age for an hour. An event that was noted while the clock was wrong keeps its true age.
+    /// increases no age for an hour. An event that was recorded while the clock was wrong keeps its true age.
     pub fn age_ms(&self, noted_ms: i64) -> i64 {
         let clock = self.inner.shared.agenda.clock();
         clock.now_ms().saturating_sub(clock.convert(noted_ms))
@@ -481,13 +480,13 @@ impl Store {
         (self.inner.committer.files.used_bytes() as f64 / size as f64).min(1.0)
     }
 
-    /// The most bytes of log memory.
+    /// The limit of log memory, in bytes.
     pub fn log_memory_limit(&self) -> u64 {
         self.inner.config.tail_bytes
     }
 
-    /// The bytes that a long piece of work should move at a time: `most`, or fewer while producers wait for
-    /// commits that take less time than that.
+    /// How many bytes a long background task should read or write at a time: `most`, or fewer while producers
+    /// are writing, so that commits are not delayed much.
     pub fn step_bytes(&self, most: usize) -> usize {
         self.inner.shared.pace.step(most)
     }

@@ -12,7 +12,7 @@ use crate::files::layout;
 const LOOKED_FOR_EVERY: Duration = Duration::from_secs(1);
 
 impl Store {
-    /// Whether the directories of this shard's journal and of the topics are in their places.
+    /// Whether the directories of this shard's journal and of the topics still exist at their paths.
     pub async fn has_directory(&self) -> bool {
         let is_there = async |path| fs::exists(path).await.unwrap_or(false);
         is_there(self.inner.dir.clone()).await

@@ -8,7 +8,7 @@ use crate::flush::checkpoint::checkpoint_starts;
 use crate::remote::RemoteReader;
 
 impl Store {
-    /// Sets where the partitions read what is not on the disk, and whether their leaders upload.
+    /// Sets the reader for records that only the object store has, and whether leaders upload their logs.
     pub fn set_remote(&self, reader: Option<Rc<dyn RemoteReader>>, has_uploads: bool) {
         self.inner.shared.remote.reader.replace(reader);
         self.inner.shared.remote.has_uploads.set(has_uploads);
@@ -21,10 +21,10 @@ impl Store {
         self.inner.shared.remote.urgent.get() > self.inner.shared.remote.stored.get()
     }
 
-    /// Waits until a checkpoint has all remote parts as they are now. Calls at the same time share it.
+    /// Waits until a checkpoint has stored the current remote parts. Concurrent calls share one checkpoint.
     ///
     /// # Errors
-    /// If there is no checkpoint. After a full disk, it may be tried again.
+    /// If the checkpoint cannot be written. After a full disk, it may be tried again.
     pub async fn store_remote_parts(&self) -> Result<(), StoreError> {
         let (inner, remote) = (&self.inner, &self.inner.shared.remote);
         let wanted = remote.changes.get();

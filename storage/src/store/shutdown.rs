@@ -27,7 +27,7 @@ impl Store {
         if !mutant("stopped-before-committed") {
             self.wait_until_idle().await?;
         }
-        // The checkpoint may be left out, or find no space.
+        // Save the high watermarks separately, because the checkpoint may be skipped or find no space.
         watermarks::save(inner).await;
         let _lock = inner.flusher.lock.acquire().await;
         inner.health.check()?;
