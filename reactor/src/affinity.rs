@@ -5,7 +5,7 @@ use std::io;
 /// A set of CPUs, one bit for each.
 type CpuSet = Vec<u64>;
 
-/// The largest set that is tried, in words: for 65,536 CPUs.
+/// The size of the largest CPU set that is tried, in 64-bit words: enough for 65,536 CPUs.
 const MOST_CPU_WORDS: usize = 1024;
 
 /// Binds this thread to one CPU.

@@ -1,7 +1,7 @@
 //! A clock that stops while its core does not run.
 //!
 //! A core that was stopped, or had no CPU, has not read its sockets and its completions. If it counted that
-//! time, it would blame other nodes and its disk for its own pause.
+//! time, its own pause would look like a timeout of other nodes or of its disk.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -25,8 +25,8 @@ pub fn now() -> Instant {
     Instant::now()
 }
 
-/// When the core has collected the completions that its tasks handle now. It costs less than [`now`], and a
-/// request that is timed from here includes its wait for the tasks before it.
+/// The start of the core's current turn, when it collected the completions that its tasks handle now. It
+/// costs less than [`now`], and a request that is timed from here includes its wait for the tasks before it.
 pub fn turn_began() -> Instant {
     core::try_with(|core| core.turn_began().get()).flatten().unwrap_or_else(now)
 }

@@ -9,14 +9,16 @@ use clap::{Command, FromArgMatches};
 /// Parses the arguments of this process. An empty environment variable counts as unset, because scripts and
 /// service files often cannot remove one.
 ///
-/// # Errors The command line is invalid, or it asks for the help or the version.
+/// # Errors
+/// The command line is invalid, or it asks for the help or the version.
 pub fn parse<T: FromArgMatches>(command: Command) -> Result<T, clap::Error> {
     parse_from(command, &Vec::from_iter(env::args_os()))
 }
 
 /// Parses these arguments as [`parse`] does.
 ///
-/// # Errors The command line is invalid, or it asks for the help or the version.
+/// # Errors
+/// The command line is invalid, or it asks for the help or the version.
 pub fn parse_from<T: FromArgMatches>(command: Command, words: &[OsString]) -> Result<T, clap::Error> {
     let mut command = without_empty_variables(command);
     let matches = command.try_get_matches_from_mut(words)?;

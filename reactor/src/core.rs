@@ -29,8 +29,8 @@ thread_local! {
 
 /// Calls `f` with the current core.
 ///
-/// # Panics If the thread has no core. The reactor's functions work only inside `run`, `launch` or a
-/// simulation.
+/// # Panics
+/// If the thread has no core. The reactor's functions work only inside `run`, `launch` or a simulation.
 pub(crate) fn with<R>(f: impl FnOnce(&Core) -> R) -> R {
     try_with(f).expect("this must be called on a core: inside run, launch or a simulation")
 }
@@ -47,7 +47,8 @@ pub fn is_simulated() -> bool {
 
 /// Makes `core` the current core of this thread until the result is dropped.
 ///
-/// # Panics If the thread already has a core.
+/// # Panics
+/// If the thread already has a core.
 pub(crate) fn enter(core: Rc<Core>) -> Entered {
     CURRENT.with(|current| {
         let mut current = current.borrow_mut();
@@ -111,7 +112,7 @@ pub(crate) struct Core {
     executor: Executor,
     timers: RefCell<Timers>,
     ops: RefCell<Slab<Entry>>,
-    /// A list is enough, because the storage has only a few operations in flight.
+    /// The file operations in flight. A list is enough, because the storage has only a few at a time.
     files_in_flight: RefCell<Vec<InFlight>>,
     driver: RefCell<Driver>,
     /// Descriptors to close. They are a separate cell, because descriptors can be dropped while other cells
@@ -120,7 +121,7 @@ pub(crate) struct Core {
     random: Random,
     machine: Option<Rc<dyn SimulatedMachine>>,
     activity: RefCell<Activity>,
-    /// `None` in a simulation, which has no turns.
+    /// When the current turn began. `None` in a simulation, which has no turns.
     turn_began: Cell<Option<Instant>>,
 }
 

@@ -1,6 +1,6 @@
 //! An owned file descriptor, of the kernel or of a simulation.
 //!
-//! Invariant: no operation meets a descriptor that was closed, because its number may stand for another file
+//! Invariant: no operation uses a descriptor that was closed, because its number may stand for another file
 //! then. An operation on a file holds the descriptor until its last completion: the kernel looks up the
 //! number of an fsync, fallocate, ftruncate or statx only when it begins the work. Operations on a socket
 //! take the socket when they are submitted, so there the close is queued after them. Tested by
@@ -29,7 +29,7 @@ impl Descriptor {
     /// Takes ownership of an open descriptor of a simulation.
     ///
     /// # Panics
-    /// If the number could be one of the kernel.
+    /// If the number is in the range of real descriptors.
     pub fn simulated(raw: RawFd) -> Descriptor {
         assert!(raw >= FIRST_SIMULATED, "a simulation must not close a descriptor of the kernel");
         Descriptor(raw)

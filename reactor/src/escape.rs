@@ -10,23 +10,23 @@ pub fn is_special(letter: char) -> bool {
         || matches!(letter, '\u{feff}' | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
 }
 
-/// Escapes all special characters as Rust does. For a cell of a table, or another part of one line.
+/// Escapes all special characters as Rust does. Use it for a cell of a table, or another part of one line.
 pub fn one_line(text: &str) -> Cow<'_, str> {
     escape(text, is_special)
 }
 
-/// Escapes all special characters but line feeds. For a whole message or page.
+/// Escapes all special characters except line feeds. Use it for a whole message or page.
 pub fn lines(text: &str) -> Cow<'_, str> {
     escape(text, |letter| letter != '\n' && is_special(letter))
 }
 
-/// Escapes all special characters but line feeds and tabs. For records.
+/// Escapes all special characters except line feeds and tabs. Use it for records.
 pub fn columns(text: &str) -> Cow<'_, str> {
     escape(text, |letter| !matches!(letter, '\n' | '\t') && is_special(letter))
 }
 
-/// Escapes the special characters that `serde_json` has left in its text, which then means the same. It
-/// escapes only those below the space, and the others can only be inside of strings.
+/// Escapes the special characters that remain in the output of `serde_json`, which escapes only those below
+/// the space. They can occur only inside strings, so the JSON keeps its meaning.
 pub fn json(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for letter in text.chars() {

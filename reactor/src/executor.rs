@@ -91,7 +91,8 @@ impl Drop for Alive {
 
 /// Starts a task on the current core. It first runs after this call has returned.
 ///
-/// # Panics If the thread has no core.
+/// # Panics
+/// If the thread has no core.
 pub fn spawn<F: Future + 'static>(future: F) -> Task<F::Output> {
     // Without the box, the code of a task would be compiled again for each future.
     spawn_boxed(Box::pin(future))
@@ -137,7 +138,7 @@ fn schedule(shared: &Arc<Shared>, runnable: Runnable) {
 }
 
 /// A spawned task. Await it to get its output, drop it to cancel the task, or call [`detach`](Task::detach)
-/// to let it run.
+/// to let it run in the background.
 #[derive(Debug)]
 #[must_use = "dropping a task cancels it: await it or detach it"]
 pub struct Task<T> {

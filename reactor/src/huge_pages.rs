@@ -2,7 +2,8 @@
 //!
 //! The kernel pins each page of a direct write, and passes the device a list of them. With huge pages, that
 //! list has one entry instead of hundreds. The allocator uses the same addresses for large buffers again and
-//! again, so a core notes where its writes came from, and a thread has the kernel collapse these ranges.
+//! again, so a core records the addresses of its writes, and a thread asks the kernel to collapse these
+//! ranges into huge pages.
 //!
 //! Invariants:
 //! - A core never waits for a free huge page, as it could in a page fault after `MADV_HUGEPAGE`.
@@ -21,14 +22,17 @@ use bytes::Bytes;
 
 use crate::affinity;
 
-/// On x86-64, and on arm64 with pages of 4 KiB. With larger pages, the kernel refuses these ranges.
+/// The size of a huge page on x86-64, and on arm64 with pages of 4 KiB. With larger pages, the kernel refuses
+/// these ranges.
 const HUGE_PAGE_BYTES: usize = 2 << 20;
-/// A shorter piece of a write has too few pages to count.
+/// The smallest piece of a write that is counted. A shorter piece has too few pages to matter.
 const LARGE_BYTES: usize = 32 << 10;
-/// A core writes in bulk if it writes this much in large pieces within [`WINDOW`]. One checkpoint is less.
+/// A core writes in bulk if it writes this much in large pieces within [`WINDOW`]. One checkpoint writes
+/// less.
 const BULK_BYTES: usize = 64 << 20;
 const WINDOW: Duration = Duration::from_secs(2);
-/// With fewer pages, one buffer was written repeatedly, as the zeros of a new journal are.
+/// The fewest distinct huge pages of a bulk window. With fewer, one buffer was written repeatedly, like the
+/// zeros of a new journal file.
 const FEWEST_PAGES: usize = 4;
 /// The most windows that wait for the thread. Further ones are dropped; their pages will be noted again.
 const QUEUED: usize = 16;
@@ -38,7 +42,7 @@ const QUEUED: usize = 16;
 struct Window {
     began: Option<Instant>,
     bytes: usize,
-    /// The addresses of the huge pages that would hold them.
+    /// The addresses of the huge pages that would hold these pieces.
     pages: Vec<usize>,
 }
 
@@ -72,8 +76,8 @@ pub(crate) fn note(pieces: &[Bytes]) {
     }
 }
 
-/// The thread is not one of the [`Workers`](crate::Workers): a collapse holds a lock that a core needs to map
-/// memory, so it must not have a low priority.
+/// Starts the thread that collapses pages. It is not one of the [`Workers`](crate::Workers): a collapse holds
+/// a lock that a core needs to map memory, so it must not have a low priority.
 fn start_collapser() -> Option<flume::Sender<Vec<usize>>> {
     let (sender, receiver) = flume::bounded::<Vec<usize>>(QUEUED);
     let work = move || {
@@ -85,7 +89,7 @@ fn start_collapser() -> Option<flume::Sender<Vec<usize>>> {
     thread::Builder::new().name("huge-pages".to_owned()).spawn(work).ok().map(|_| sender)
 }
 
-/// The kernel would collapse pages although the operator has switched them off.
+/// Whether transparent huge pages are enabled. `MADV_COLLAPSE` itself ignores that setting.
 fn are_allowed() -> bool {
     fs::read_to_string("/sys/kernel/mm/transparent_hugepage/enabled").is_ok_and(|it| !it.contains("[never]"))
 }
@@ -93,7 +97,7 @@ fn are_allowed() -> bool {
 /// Moves a range to a huge page. The call fails if the range is not one mapping, or if I/O uses it now. The
 /// range then keeps its small pages.
 fn collapse(page: usize) {
-    /// Since Linux 6.1. The crate `libc` has it only for glibc.
+    /// Available since Linux 6.1. The crate `libc` defines it only for glibc.
     const MADV_COLLAPSE: libc::c_int = 25;
     // SAFETY: this advice changes neither contents nor mappings, and the kernel checks the range.
     unsafe { libc::madvise(std::ptr::without_provenance_mut(page), HUGE_PAGE_BYTES, MADV_COLLAPSE) };
@@ -105,7 +109,7 @@ mod tests {
 
     const MIB: usize = 1 << 20;
 
-    /// Writes 1 MiB at each of these MiB in turn, until the window is complete after `time`.
+    /// Writes 1 MiB at each of these addresses (in MiB) in turn, until the window is complete after `time`.
     fn window(places: &[usize], time: Duration) -> Option<Vec<usize>> {
         let (mut window, began) = (Window::default(), Instant::now());
         let mut places = places.iter().cycle().map(|place| place * MIB);

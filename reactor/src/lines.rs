@@ -14,8 +14,8 @@ use std::io;
 use std::sync::{Condvar, LockResult, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Enough for the log of a start with a thousand corrupt places, and small compared to a broker's other
-/// memory.
+/// The size of the queue: enough for the log of a start with a thousand corrupt places, and small compared to
+/// a broker's other memory.
 const QUEUE_BYTES: usize = 1 << 20;
 
 /// A bounded queue of lines with one writer.
@@ -68,7 +68,8 @@ impl LineQueue {
             state.waiting.push_back(line.into());
         }
         drop(state);
-        // Also for a dropped line: one that is longer than the queue fills it while the writer sleeps.
+        // Wake the writer for a dropped line too: a line longer than the queue marks even an empty queue
+        // full.
         self.arrived.notify_one();
     }
 
@@ -86,7 +87,7 @@ impl LineQueue {
         }
     }
 
-    /// Writes lines with `write`, without end.
+    /// Writes the queued lines with `write`. It never returns.
     pub(crate) fn write_all(&self, write: impl FnMut(&[u8]) -> io::Result<usize>) {
         let mut writer = LineWriter::new(write);
         loop {

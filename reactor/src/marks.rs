@@ -23,7 +23,7 @@ pub fn note(text: &str) {
 }
 
 /// The release of the software on this simulated machine, as its test has set it with `Host::set_release`.
-/// `None`: today's, as everywhere outside of a simulation.
+/// `None`: the current release, as everywhere outside of a simulation.
 pub fn release() -> Option<u8> {
     core::try_with(|core| core.machine().and_then(|machine| machine.release())).flatten()
 }
@@ -35,9 +35,9 @@ pub fn shortened<T>(real: T, short: T) -> T {
     if is_short == Some(true) { short } else { real }
 }
 
-/// Whether this simulation has asked for the mutant `name`, by `Simulation::set_mutant` or, for this machine,
-/// `Host::set_mutant`: a test that does not find it is too weak. On a real machine, the variable
-/// `RINGLOG_REAL_MUTANT` names it.
+/// Whether the mutant `name` is switched on. In a simulation, `Simulation::set_mutant` or `Host::set_mutant`
+/// switches it on; on a real machine, the variable `RINGLOG_REAL_MUTANT` does. A test that passes with the
+/// mutant is too weak.
 #[cfg(feature = "mutants")]
 pub fn mutant(name: &'static str) -> bool {
     static REAL: std::sync::LazyLock<Option<String>> =

@@ -30,7 +30,7 @@ use crate::sys::{self, KeepAlive};
 /// Connections that may wait in the kernel to be accepted.
 const BACKLOG: i32 = 1024;
 
-/// 60 seconds of silence, then three probes every 10 seconds.
+/// The keep-alive settings: after 60 seconds of silence, three probes, 10 seconds apart.
 pub(crate) const KEEPALIVE: KeepAlive = KeepAlive { idle_s: 60, interval_s: 10, probes: 3 };
 const _: () =
     assert!(KEEPALIVE.idle_s + KEEPALIVE.interval_s * KEEPALIVE.probes == 90, "what the head promises");
@@ -46,7 +46,8 @@ pub struct Listener {
 impl Listener {
     /// Listens on `address` (`SO_REUSEADDR`). Port 0 chooses a free port.
     ///
-    /// # Errors The errors of socket(2), bind(2) and listen(2).
+    /// # Errors
+    /// The errors of socket(2), bind(2) and listen(2).
     pub fn bind(address: SocketAddr) -> io::Result<Listener> {
         let (descriptor, local) = core::with(|core| match core.machine() {
             Some(machine) => machine.listen(address),
@@ -67,8 +68,9 @@ impl Listener {
     /// Accepts the next connection, and returns the peer's address. Only one caller at a time. The future can
     /// be dropped at any time. Connections that failed in the queue are skipped.
     ///
-    /// # Errors The errors of accept(2) that are about the listener, not about one connection. `EMFILE`,
-    /// `ENFILE`, `ENOBUFS` and `ENOMEM` last until something is released, so wait before the next call.
+    /// # Errors
+    /// The errors of accept(2) that are about the listener, not about one connection. `EMFILE`, `ENFILE`,
+    /// `ENOBUFS` and `ENOMEM` last until something is released, so wait before the next call.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         loop {
             let socket = poll_fn(|cx| self.poll_accept(cx)).await?;
@@ -194,7 +196,8 @@ impl TcpStream {
     /// Two connected sockets for the cores of this process. Both have `peer` as the address of the other
     /// side.
     ///
-    /// # Errors The errors of socketpair(2).
+    /// # Errors
+    /// The errors of socketpair(2).
     pub fn pair(peer: SocketAddr) -> io::Result<[TcpStream; 2]> {
         let descriptors = core::with(|core| match core.machine() {
             Some(machine) => Ok(machine.socket_pair(peer)),
@@ -215,9 +218,11 @@ impl TcpStream {
     ///
     /// Drop the buffer soon, because all sockets of the core share the buffers.
     ///
-    /// # Errors The errors of recv(2).
+    /// # Errors
+    /// The errors of recv(2).
     ///
-    /// # Panics If another call for the same socket is in progress.
+    /// # Panics
+    /// If another call for the same socket is in progress.
     pub async fn recv(&self) -> io::Result<Option<RecvBuf>> {
         let _reader = Claim::new(&self.inner.has_reader, "reader");
         poll_fn(|cx| self.poll_recv(cx)).await
@@ -250,9 +255,9 @@ impl TcpStream {
         *receiving = None;
         match result {
             0 => self.inner.ended.set(true),
-            // The receive can be started again. It was stopped because too many buffers waited here, which
-            // are read now, or because the bytes are needed elsewhere. Or all buffers were in use, and half
-            // of them are free again. Or it ended after its last bytes.
+            // The receive can be started again. `ECANCELED`: too many buffers were unread, or `recv_into`
+            // needed the bytes. `ENOBUFS`: all buffers were in use, and half of them are free again. A
+            // positive result: the receive ended after its last bytes.
             result if result == -libc::ECANCELED || result == -libc::ENOBUFS || result > 0 => {}
             result => return Poll::Ready(to_result(result).map(|_| unreachable!("it is negative"))),
         }
@@ -266,9 +271,11 @@ impl TcpStream {
     ///
     /// If the future is dropped before it is ready, bytes are lost, and the connection must be closed.
     ///
-    /// # Errors The errors of recv(2), and `InvalidInput` if `buf` has too little free capacity.
+    /// # Errors
+    /// The errors of recv(2), and `InvalidInput` if `buf` has too little free capacity.
     ///
-    /// # Panics If another receive for the same socket is in progress.
+    /// # Panics
+    /// If another receive for the same socket is in progress.
     pub async fn recv_into(&self, mut buf: BytesMut, len: usize) -> io::Result<BytesMut> {
         let _reader = Claim::new(&self.inner.has_reader, "reader");
         if buf.capacity() - buf.len() < len {
@@ -308,7 +315,7 @@ impl TcpStream {
         rest.split_to(len)
     }
 
-    /// One single receive.
+    /// Runs one receive operation that is not multishot.
     async fn receive(&self, buf: BytesMut, len: u32, whole: bool) -> io::Result<BytesMut> {
         let op = Op::Receive { fd: self.inner.descriptor.raw(), buf, len, whole };
         let (result, op) = Operation::start(op).await;
@@ -321,9 +328,11 @@ impl TcpStream {
     /// receive is left running, so the socket can move to another core. If the future is dropped before it is
     /// ready, arriving bytes may be lost.
     ///
-    /// # Errors The errors of recv(2).
+    /// # Errors
+    /// The errors of recv(2).
     ///
-    /// # Panics If another receive is in progress, or if [`recv`](TcpStream::recv) was used after the last
+    /// # Panics
+    /// If another receive is in progress, or if [`recv`](TcpStream::recv) was used after the last
     /// [`recv_into`](TcpStream::recv_into): see [`is_armed`](TcpStream::is_armed).
     pub async fn recv_once(&self, max: usize) -> io::Result<Bytes> {
         let _reader = Claim::new(&self.inner.has_reader, "reader");
@@ -346,9 +355,11 @@ impl TcpStream {
     /// If the future is dropped before it is ready, an unknown part was sent, and the connection must be
     /// closed.
     ///
-    /// # Errors The errors of sendmsg(2). After an error an unknown part was sent.
+    /// # Errors
+    /// The errors of sendmsg(2). After an error an unknown part was sent.
     ///
-    /// # Panics If another send for the same socket is in progress.
+    /// # Panics
+    /// If another send for the same socket is in progress.
     pub async fn send(&self, mut data: Vec<Bytes>) -> io::Result<()> {
         self.send_from(&mut data).await
     }
@@ -356,9 +367,11 @@ impl TcpStream {
     /// Like [`send`](TcpStream::send), but leaves `slices` empty with its memory, so that the next send needs
     /// no allocation.
     ///
-    /// # Errors Like [`send`](TcpStream::send).
+    /// # Errors
+    /// Like [`send`](TcpStream::send).
     ///
-    /// # Panics Like [`send`](TcpStream::send).
+    /// # Panics
+    /// Like [`send`](TcpStream::send).
     pub async fn send_from(&self, slices: &mut Vec<Bytes>) -> io::Result<()> {
         let _sender = Claim::new(&self.inner.has_sender, "send");
         let mut data = Gather::new(std::mem::take(slices));
@@ -395,8 +408,9 @@ impl TcpStream {
     /// Removes the socket from this core, to use it on another one with
     /// [`from_parts`](TcpStream::from_parts).
     ///
-    /// # Panics If there are other clones, or [`recv`](TcpStream::recv) was used, because bytes that the core
-    /// has already received would be lost.
+    /// # Panics
+    /// If there are other clones, or [`recv`](TcpStream::recv) was used, because bytes that the core has
+    /// already received would be lost.
     pub fn into_parts(self) -> SocketParts {
         let inner = Rc::into_inner(self.inner).expect("a socket is handed off by its only handle");
         assert!(inner.receiving.into_inner().is_none(), "a socket is handed off with nothing armed on it");
@@ -437,7 +451,8 @@ impl SocketParts {
     /// Two connected sockets: one for a core, which gets `peer` as the address of the other side, and one
     /// for another thread of this process. A simulation has no such threads.
     ///
-    /// # Errors The errors of socketpair(2).
+    /// # Errors
+    /// The errors of socketpair(2).
     pub fn pair(peer: SocketAddr) -> io::Result<(SocketParts, UnixStream)> {
         let (own, other) = UnixStream::pair()?;
         Ok((SocketParts { rest: Bytes::new(), descriptor: Descriptor::new(own.into_raw_fd()), peer }, other))

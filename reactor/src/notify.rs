@@ -18,7 +18,7 @@ struct State {
     /// How many times `notify_all` was called.
     round: u64,
     waiting: Slab<Waker>,
-    /// Empty between calls; kept for its memory.
+    /// An empty list that `notify_all` reuses, to avoid an allocation.
     spare: Vec<Waker>,
 }
 
@@ -45,7 +45,7 @@ impl Notify {
             state.waiting.take_all(&mut state.spare);
             std::mem::take(&mut state.spare)
         };
-        // Not during the borrow: a waker may run code that uses this `Notify`.
+        // Wake after the borrow has ended: a waker may run code that uses this `Notify`.
         woken.drain(..).for_each(Waker::wake);
         self.state.borrow_mut().spare = woken;
     }

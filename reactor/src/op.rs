@@ -178,7 +178,7 @@ impl Gather {
         &self.slices[self.first..]
     }
 
-    /// The first `bytes` bytes are written or sent.
+    /// Removes the first `bytes` bytes, after they were written or sent.
     pub(crate) fn advance(&mut self, mut bytes: usize) {
         while bytes > 0 {
             let slice = &mut self.slices[self.first];
@@ -257,7 +257,8 @@ impl Entry {
         aftermath
     }
 
-    /// The future was dropped. True if the operation has completed and can be removed now.
+    /// Records that the future was dropped. The flag is true if the operation has completed and can be
+    /// removed now.
     pub(crate) fn abandon(&mut self) -> (bool, Option<Waker>, VecDeque<Item>) {
         self.abandoned = true;
         (self.outcome.is_some(), self.waker.take(), std::mem::take(&mut self.items))

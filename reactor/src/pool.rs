@@ -24,7 +24,7 @@ use io_uring::types::BufRingEntry;
 pub(crate) struct Pool {
     ring: NonNull<BufRingEntry>,
     memory: NonNull<u8>,
-    /// A power of two.
+    /// The number of buffers, a power of two.
     count: u16,
     buffer_bytes: u32,
     /// The last published end of the ring.
@@ -52,7 +52,7 @@ impl Pool {
 
     fn ring_layout(count: u16) -> Layout {
         let bytes = usize::from(count) * size_of::<BufRingEntry>();
-        // The kernel wants the ring at the start of a page: 4 KiB, and also 16 or 64 KiB on arm64.
+        // The kernel needs the ring at the start of a page: 4 KiB, and also 16 or 64 KiB on arm64.
         Layout::from_size_align(bytes, page_bytes()).expect("the ring's size is small")
     }
 
@@ -93,8 +93,8 @@ impl Pool {
         (result, (result > 0).then(|| self.take_out(id, result as u32)))
     }
 
-    /// The kernel has written `len` bytes to buffer `id`. The buffer stays in use until the result is
-    /// dropped. If too many are in use, the bytes are copied instead.
+    /// Takes buffer `id`, to which the kernel has written `len` bytes. The buffer stays in use until the
+    /// result is dropped. If too many are in use, the bytes are copied instead.
     pub(crate) fn take_out(self: &Rc<Self>, id: u16, len: u32) -> RecvBuf {
         assert!(id < self.count && len <= self.buffer_bytes, "the kernel names a buffer of this ring");
         self.out.set(self.out.get() + 1);

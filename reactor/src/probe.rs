@@ -24,9 +24,9 @@ pub const OLDEST_KERNEL: KernelVersion = KernelVersion { major: 6, minor: 1 };
 /// The version of a kernel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KernelVersion {
-    /// The first number.
+    /// The major version: 6 in 6.1.
     pub major: u32,
-    /// The second number.
+    /// The minor version: 1 in 6.1.
     pub minor: u32,
 }
 
@@ -48,14 +48,15 @@ impl fmt::Display for KernelVersion {
 
 /// The version of the running kernel.
 ///
-/// # Errors If `/proc/sys/kernel/osrelease` cannot be read or parsed.
+/// # Errors
+/// If `/proc/sys/kernel/osrelease` cannot be read or parsed.
 pub fn kernel_version() -> io::Result<KernelVersion> {
     let release = fs::read_to_string("/proc/sys/kernel/osrelease")?;
     let words = || format!("not a kernel release: {}", release.trim());
     KernelVersion::parse(&release).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, words()))
 }
 
-/// The name of this machine, as `hostname` prints it. Empty if the kernel does not say.
+/// The name of this machine, as `hostname` prints it. Empty if the kernel does not report it.
 pub fn host_name() -> String {
     fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_string()
 }
@@ -78,7 +79,7 @@ pub struct RingReport {
 }
 
 impl RingReport {
-    /// Whether there is no problem.
+    /// Whether the ring could be created, and supports all required operations.
     pub fn is_good(&self) -> bool {
         self.set_up.is_ok() && self.missing_operations.is_empty()
     }
@@ -113,7 +114,7 @@ pub fn ring() -> RingReport {
     let set_up = set_up(size).and_then(|ring| {
         register_pool(&ring, &pool)?;
         ring.submitter().register_probe(&mut supported)
-        // Drops the ring before the pool.
+        // The ring is dropped here, before the pool that it uses.
     });
     let mut missing_operations = Vec::new();
     if set_up.is_ok() {
@@ -151,7 +152,8 @@ pub fn open_files() -> io::Result<Limit> {
 /// Raises the soft limit of open files to the hard limit, and returns the new limits. Call it at the start of
 /// `main`.
 ///
-/// # Errors The errors of setrlimit(2).
+/// # Errors
+/// The errors of setrlimit(2).
 pub fn raise_nofile() -> io::Result<Limit> {
     let limit = open_files()?;
     if limit.soft < limit.hard {
@@ -163,7 +165,8 @@ pub fn raise_nofile() -> io::Result<Limit> {
 /// Raises the soft limit of locked memory. Since Linux 6.14, the rings of all processes of a user count
 /// towards it.
 ///
-/// # Errors The errors of setrlimit(2).
+/// # Errors
+/// The errors of setrlimit(2).
 pub fn raise_locked_memory() -> io::Result<Limit> {
     let limit = locked_memory()?;
     if limit.soft < limit.hard {
@@ -188,17 +191,17 @@ pub fn memory_limit() -> Option<u64> {
         .min()
 }
 
-/// The bytes of memory of this machine; `None` if the kernel does not say.
+/// The bytes of memory of this machine; `None` if the kernel does not report it.
 pub fn machine_memory() -> Option<u64> {
     let all = fs::read_to_string("/proc/meminfo").ok()?;
     crate::units::parse_bytes(all.lines().find_map(|line| line.strip_prefix("MemTotal:"))?).ok()
 }
 
-/// Version 1 of control groups has a number of this size if there is no limit.
+/// Version 1 of control groups reports at least this number if there is no memory limit.
 const NO_LIMIT: u64 = 1 << 60;
 
-/// The files with the memory limits of a line in /proc/PID/cgroup. The limits of the groups above hold too. A
-/// container sees its own group at the root.
+/// The files with the memory limits of a line in /proc/PID/cgroup. The limits of the parent groups apply too.
+/// A container sees its own group at the root.
 fn memory_files(line: &str) -> Vec<PathBuf> {
     let mut fields = line.splitn(3, ':').skip(1);
     let (Some(controllers), Some(group)) = (fields.next(), fields.next()) else { return Vec::new() };
@@ -226,7 +229,8 @@ pub struct DirectIo {
 
 /// Tests direct I/O in `folder`, with a small file that is removed afterwards.
 ///
-/// # Errors If the file cannot be created.
+/// # Errors
+/// If the file cannot be created.
 pub fn direct_io(folder: impl AsRef<Path>) -> io::Result<DirectIo> {
     let path = folder.as_ref().join(format!(".direct-io-probe-{}", std::process::id()));
     let result = try_direct_io(&path);
@@ -258,7 +262,8 @@ fn write_one_block(file: OwnedFd) -> io::Result<()> {
 
 /// The name of the file system that has `path`, or its magic number.
 ///
-/// # Errors The errors of statfs(2).
+/// # Errors
+/// The errors of statfs(2).
 pub fn file_system(path: impl AsRef<Path>) -> io::Result<String> {
     let magic = sys::file_system_magic(&sys::c_path(path.as_ref())?)?;
     // The numbers are from statfs(2).

@@ -4,9 +4,10 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-/// Zero if it is not known.
+/// The cached id of this process; zero if it is not known.
 static ID: AtomicU32 = AtomicU32::new(0);
-/// Not a `Once`: a child could inherit one that another thread has locked. A second handler does no harm.
+/// Whether the fork handler is registered. This is not a `Once`, because a child could inherit a `Once` that
+/// another thread has locked. A second handler does no harm.
 static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
 
 /// The result of [`std::process::id`], also after `fork`.

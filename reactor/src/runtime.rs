@@ -34,8 +34,8 @@ pub struct CoreConfig {
     pub cpu: Option<usize>,
     /// What an idle core does.
     pub wait: WaitPolicy,
-    /// `None`: the backend that `RINGLOG_IO` names; without that, io_uring if it works here, and otherwise
-    /// epoll.
+    /// The I/O backend. `None`: the backend that `RINGLOG_IO` names; without that, io_uring if it works here,
+    /// and otherwise epoll.
     pub backend: Option<Backend>,
     /// The most submissions of one system call.
     pub submission_entries: u32,
@@ -76,27 +76,30 @@ pub enum WaitPolicy {
 
 /// The most polls before the next system call. This limits how long a completion waits while tasks are ready.
 const POLLS_PER_TURN: usize = 256;
-/// A turn also ends after this time. Work in steps has long polls, and a heartbeat needs several turns.
+/// A turn also ends after this time. Background work has long polls, and would otherwise delay a heartbeat,
+/// which needs several turns.
 const LONGEST_TURN: Duration = Duration::from_millis(1);
 /// The clock is read after this many polls, so that short turns do not read it at all.
 const POLLS_PER_READING: usize = 16;
 
 /// How often a busy core yields its CPU. A core that polls without work yields in every round. The kernel's
-/// workers, which complete synced writes, may be bound to the same CPU. The scheduler would interrupt a busy
-/// thread for them only at its next tick, after up to 4 ms. If no other thread waits, a yield costs one
+/// workers, which complete writes with fsync, may be bound to the same CPU. The scheduler would interrupt a
+/// busy thread for them only at its next tick, after up to 4 ms. If no other thread waits, a yield costs one
 /// system call.
 const YIELD_EVERY: Duration = Duration::from_micros(100);
-/// A wait of this length has slept, so the kernel's workers have had the CPU. A yield after it would only
-/// delay what has arrived, by a whole time slice if another thread computes on this CPU.
+/// After a wait of this length, the thread is assumed to have slept, so the kernel's workers have had the
+/// CPU. A yield after it would only delay what has arrived, by a whole time slice if another thread computes
+/// on this CPU.
 const SLEPT_AFTER: Duration = Duration::from_micros(20);
 
 /// Makes this thread a core until `main` ends, and returns its output. Before it returns, the remaining tasks
 /// are dropped, and operations in flight run to their end.
 ///
-/// # Errors If the ring cannot be created or used, the CPU cannot be pinned, or the thread already has a
-/// core.
+/// # Errors
+/// If the ring cannot be created or used, the CPU cannot be pinned, or the thread already has a core.
 ///
-/// # Panics If `main` or a task panics.
+/// # Panics
+/// If `main` or a task panics.
 pub fn run<F: Future>(config: CoreConfig, main: F) -> io::Result<F::Output> {
     if core::try_with(|_| ()).is_some() {
         return Err(io::Error::other("this thread is a core already"));
@@ -165,14 +168,15 @@ impl CpuShare {
         CpuShare { given: now() }
     }
 
-    /// Yields the CPU if it is time.
+    /// Yields the CPU if the last yield was at least `YIELD_EVERY` ago.
     fn give(&mut self, now: Instant) {
         if now - self.given >= YIELD_EVERY {
             self.give_now();
         }
     }
 
-    /// Counts a wait that has slept as a yield, and returns its end. A core that polls has yielded meanwhile.
+    /// Counts a long wait as a yield, because the core has slept, or has yielded while it polled. Returns
+    /// `ended`.
     fn after_wait(&mut self, began: Instant, ended: Instant) -> Instant {
         if ended - began >= SLEPT_AFTER {
             self.given = ended;
@@ -248,7 +252,7 @@ fn block(core: &Core) -> io::Result<()> {
     waited
 }
 
-/// A core has panicked and was shut down; the message of the panic.
+/// The error of a core that has panicked and was shut down. It has the panic message.
 #[derive(Debug, thiserror::Error)]
 #[error("a core panicked: {message}")]
 pub struct CorePanic {
@@ -273,7 +277,8 @@ pub fn activity() -> Activity {
 ///
 /// In a simulation the future becomes a task of the same machine instead of a thread.
 ///
-/// # Errors If the thread or its ring cannot be created. Only for start-up, because it waits for that.
+/// # Errors
+/// If the thread or its ring cannot be created. Only for start-up, because it waits for that.
 pub fn launch<M, F>(config: CoreConfig, make: M) -> io::Result<CoreThread>
 where
     M: FnOnce() -> F + Send + 'static,
@@ -328,7 +333,8 @@ pub struct CoreThread {
 impl CoreThread {
     /// Waits until the core has ended. For use on a core.
     ///
-    /// # Errors If the core panicked, or its ring failed.
+    /// # Errors
+    /// If the core panicked, or its ring failed.
     pub async fn join(self) -> Result<(), CorePanic> {
         let result = self.end.recv_async().await;
         self.finish(result.ok())
@@ -336,7 +342,8 @@ impl CoreThread {
 
     /// Like [`CoreThread::join`], for threads that are not cores, because it blocks the thread.
     ///
-    /// # Errors If the core panicked, or its ring failed.
+    /// # Errors
+    /// If the core panicked, or its ring failed.
     pub fn join_blocking(self) -> Result<(), CorePanic> {
         let result = self.end.recv();
         self.finish(result.ok())

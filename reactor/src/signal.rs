@@ -53,12 +53,13 @@ fn termination() -> &'static [i32] {
 /// [`wait_for_termination`] receives them. Call it first in `main`. If SIGINT or SIGHUP was ignored at the
 /// start, it stays ignored.
 ///
-/// # Errors The errors of pthread_sigmask(3).
+/// # Errors
+/// The errors of pthread_sigmask(3).
 pub fn block_termination() -> io::Result<()> {
     sys::block_signals(termination()).map(drop)
 }
 
-/// Lets a program receive the signals that [`block_termination`] has blocked. It would inherit the mask.
+/// Unblocks the signals of [`block_termination`] in a child process, which would otherwise inherit the mask.
 pub fn unblock_in(command: &mut Command) {
     sys::unblock_signals_in(command);
 }
@@ -66,7 +67,8 @@ pub fn unblock_in(command: &mut Command) {
 /// Blocks the calling thread, which must not be a core's, until one of these signals arrives. Each call takes
 /// one signal.
 ///
-/// # Errors The errors of sigwaitinfo(2).
+/// # Errors
+/// The errors of sigwaitinfo(2).
 pub fn wait_for_termination() -> io::Result<Signal> {
     sys::wait_for_signal(termination()).map(Signal)
 }

@@ -39,7 +39,7 @@ pub struct SimulatedCore {
 /// current one.
 pub struct ReadyTask {
     runnable: Runnable,
-    /// A `Runnable` is `Send`, but its future must stay on this thread.
+    /// Makes the task `!Send`: a `Runnable` is `Send`, but its future must stay on this thread.
     local: PhantomData<Rc<()>>,
 }
 
@@ -110,7 +110,7 @@ impl SimulatedCore {
         });
     }
 
-    /// The time of an operation has come.
+    /// Completes an operation that is due.
     pub fn complete(&self, key: Key) {
         self.visit(|| {
             self.core.driver().borrow_mut().due(key);

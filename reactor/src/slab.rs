@@ -12,8 +12,8 @@ pub struct Key {
 }
 
 impl Key {
-    /// For the ring's `user_data`. The top bit is always clear, so that the driver can use it for its own
-    /// values.
+    /// Encodes the key for the ring's `user_data`. The top bit is always clear, so that the driver can use it
+    /// for its own values.
     pub(crate) fn to_u64(self) -> u64 {
         u64::from(self.generation) << 32 | u64::from(self.index)
     }

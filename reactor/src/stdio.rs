@@ -40,7 +40,8 @@ pub struct Stdout(());
 impl Stdout {
     /// Opens standard output.
     ///
-    /// # Errors If it was closed at the start of the process.
+    /// # Errors
+    /// If it was closed at the start of the process.
     pub fn open() -> io::Result<Stdout> {
         open_at_start(OUTPUT).map(|()| Stdout(()))
     }
@@ -63,7 +64,8 @@ pub struct Stdin(());
 impl Stdin {
     /// Opens standard input.
     ///
-    /// # Errors If it was closed at the start of the process.
+    /// # Errors
+    /// If it was closed at the start of the process.
     pub fn open() -> io::Result<Stdin> {
         open_at_start(INPUT).map(|()| Stdin(()))
     }
@@ -100,7 +102,8 @@ fn patiently(
 /// Blocks the thread until the reader of standard output has closed it: the other end of a pipe or socket, or
 /// a terminal. If it is a file, this never returns.
 ///
-/// # Errors The errors of poll(2).
+/// # Errors
+/// The errors of poll(2).
 pub fn wait_until_output_closes() -> io::Result<()> {
     sys::wait_until_ready(OUTPUT, 0)
 }

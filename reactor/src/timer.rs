@@ -119,12 +119,13 @@ impl Drop for Sleep {
 #[derive(Debug)]
 pub struct Watchdog {
     limit: Duration,
-    /// Set for an earlier future, so it never fires later than the limit of the current one.
+    /// The timer. It may have been set for an earlier future, so it never fires later than the limit of the
+    /// current one.
     alarm: Sleep,
 }
 
 impl Watchdog {
-    /// The limit applies to each future.
+    /// Creates a watchdog that gives each future the time `limit`.
     pub fn new(limit: Duration) -> Watchdog {
         Watchdog { limit, alarm: sleep(limit) }
     }

@@ -1,8 +1,9 @@
-//! Sizes, numbers and times as people write and read them: for command lines, their tables and their errors.
+//! Parses and formats sizes, numbers and times in human-readable form, for command lines, tables and errors.
 
 use std::time::Duration;
 
-/// A year is more than any command waits, and its nanoseconds fit everywhere.
+/// The longest duration that a command accepts. A year is enough for any wait, and fits into 64 bits as
+/// nanoseconds.
 const LONGEST_WAIT: Duration = Duration::from_secs(366 * DAY);
 const DAY: u64 = 86_400;
 
@@ -20,7 +21,7 @@ const TIME_UNITS: [(&[&str], u64); 9] = [
 ];
 const SECOND: u64 = 1_000_000_000;
 
-/// Parses how long something waits: what [`parse_span`] accepts, up to a year.
+/// Parses a timeout or delay: what [`parse_span`] accepts, up to a year.
 ///
 /// # Errors
 /// A message that says which forms are accepted.
@@ -32,7 +33,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Parses a time span of any length: `0`, `50us`, `1.5 s`, `2 min`, `1h30m`, `7d`. `None` if it is none.
+/// Parses a time span of any length: `0`, `50us`, `1.5 s`, `2 min`, `1h30m`, `7d`. `None` if it is invalid.
 pub fn parse_span(text: &str) -> Option<Duration> {
     let mut rest = text.trim();
     if rest == "0" {
@@ -136,7 +137,7 @@ pub fn size(bytes: u64) -> String {
     }
 }
 
-/// A number of milliseconds in the largest unit that divides it, as people type it: `90s`, `1d`.
+/// A number of milliseconds in the largest unit that divides it, as on a command line: `90s`, `1d`.
 pub fn period(ms: u64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
     let (each, unit) =

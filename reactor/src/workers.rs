@@ -20,7 +20,7 @@ use crate::core;
 use crate::timer::sleep;
 use crate::{affinity, oneshot, sys};
 
-/// The most queued work. Further callers wait.
+/// The most jobs in the queue. Further callers wait.
 const QUEUED: usize = 64;
 /// The nice value of the workers: a core gets about nine times as much CPU time.
 const NICE: i32 = 10;
@@ -33,7 +33,7 @@ type Work = Box<dyn FnOnce() + Send>;
 #[derive(Debug)]
 pub struct Workers {
     name: &'static str,
-    /// The most threads.
+    /// The largest number of threads.
     most: usize,
     queue: Mutex<Option<flume::Sender<Work>>>,
 }
@@ -48,7 +48,8 @@ impl Workers {
     /// Runs `work` on a worker thread and waits for the result. If this future is dropped, the work is still
     /// done.
     ///
-    /// # Errors If no thread can be started, or `work` panics.
+    /// # Errors
+    /// If no thread can be started, or `work` panics.
     pub async fn run<T, F>(&self, work: F) -> io::Result<T>
     where
         T: Send + 'static,
@@ -83,7 +84,7 @@ impl Workers {
             let thread = std::thread::Builder::new().name(self.name.to_owned());
             match thread.spawn(move || work_on(&receiver)) {
                 Ok(_) => {}
-                // One thread is enough.
+                // If at least one thread has started, the group can work.
                 Err(_) if number > 0 => break,
                 Err(error) => started = Err(error),
             }

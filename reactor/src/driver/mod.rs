@@ -73,7 +73,7 @@ impl Driver {
         }
     }
 
-    /// A socket without operations moves to another core.
+    /// Releases a socket that has no operations, so that it can move to another core.
     pub(crate) fn release(&mut self, fd: RawFd) {
         if let Driver::Epoll(epoll) = self {
             epoll.release(fd);
@@ -107,7 +107,7 @@ impl Driver {
         }
     }
 
-    /// See [`Activity`](crate::Activity).
+    /// The number of ring overflows and of free receive buffers: see [`Activity`](crate::Activity).
     pub(crate) fn overflows_and_free_buffers(&self) -> (u64, u64) {
         match self {
             Driver::Uring(uring) => (uring.overflows(), uring.pool().free().into()),

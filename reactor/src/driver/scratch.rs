@@ -12,7 +12,7 @@ use crate::op::{FileTimes, Gather, Kind, MAX_SLICES, Metadata, Op};
 use crate::slab::Key;
 use crate::sys::{self, Address};
 
-/// What a stat asks for.
+/// The fields that a statx(2) call asks for.
 pub(crate) const STAT_MASK: u32 = libc::STATX_TYPE | libc::STATX_SIZE | libc::STATX_MTIME | libc::STATX_BTIME;
 
 /// The scratch for each slot of the operation table.
@@ -28,7 +28,8 @@ impl Scratches {
     }
 }
 
-/// Every structure that the kernel has a pointer to is allocated separately, so that a `Scratch` may move.
+/// The structures of one operation. Every structure that the kernel has a pointer to is allocated separately,
+/// so that a `Scratch` may move.
 #[derive(Default)]
 pub(crate) struct Scratch {
     slices: Vec<libc::iovec>,
@@ -86,7 +87,7 @@ impl Scratch {
         (stored.as_ptr(), stored.len())
     }
 
-    /// The place for a file's metadata.
+    /// The buffer into which the kernel writes a file's metadata.
     pub(crate) fn statx(&mut self) -> *mut types::statx {
         let statx = self.statx.get_or_insert_with(|| Box::new(sys::empty_statx()));
         (&raw mut **statx).cast()

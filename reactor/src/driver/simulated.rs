@@ -25,7 +25,7 @@ pub trait SimulatedDriver {
     /// Closes a file or a socket.
     fn close(&mut self, fd: RawFd);
 
-    /// The time of an operation has come. The next call for completions handles it.
+    /// Marks an operation as due. The next call for completions handles it.
     fn due(&mut self, key: Key);
 
     /// Whether there are cancelled operations that have not ended.
@@ -56,7 +56,7 @@ pub trait SimulatedMachine {
     /// The monotonic clock.
     fn monotonic_nanos(&self) -> u64;
 
-    /// The wall clock, since the Unix epoch.
+    /// The wall clock, in milliseconds since the Unix epoch.
     fn wall_clock_ms(&self) -> i64;
 
     /// The entries of a folder.
@@ -71,7 +71,7 @@ pub trait SimulatedMachine {
     /// Releases the lock of a file.
     fn unlock(&self, path: &Path);
 
-    /// The address of a name, if it has one.
+    /// Resolves a host name; `None` if it is not known.
     fn look_up(&self, name: &str) -> Option<IpAddr>;
 
     /// A socket that listens at `address`, and that address with its port.

@@ -25,9 +25,10 @@ use crate::op::{Completion, Entry, Item, Op};
 use crate::pool::Pool;
 use crate::slab::{Key, Slab};
 
-/// For completions without an owner: closes and cancellations. Keys never have the top bit set.
+/// The `user_data` of completions without an owner: closes and cancellations. Keys never have the top bit
+/// set.
 const UNWATCHED: u64 = u64::MAX;
-/// For the read of the doorbell.
+/// The `user_data` of the read of the doorbell.
 const DOORBELL: u64 = u64::MAX - 1;
 /// The only buffer group of a ring.
 const BUFFER_GROUP: u16 = 0;
@@ -49,7 +50,7 @@ pub(crate) struct Uring {
     turn: Turn,
     reaped: VecDeque<cqueue::Entry>,
     doorbell: RawFd,
-    /// The place for the doorbell's counter.
+    /// The buffer into which the doorbell's counter is read.
     rung: Box<u64>,
     in_flight: usize,
     draining: bool,
@@ -129,7 +130,7 @@ impl Uring {
         &self.pool
     }
 
-    /// How often the completion queue was too short.
+    /// How often the completion queue has overflowed.
     pub(crate) fn overflows(&self) -> u64 {
         self.overflows
     }
@@ -294,8 +295,8 @@ impl Uring {
     }
 }
 
-/// Errors that are not failures of a submission: a signal, a time-out, or completions that the kernel wants
-/// to be read first.
+/// Ignores errors that are not failures of a submission: a signal, a time-out, or completions that the kernel
+/// wants to be read first.
 fn forgive(result: io::Result<usize>) -> io::Result<()> {
     match result {
         Ok(_) => Ok(()),

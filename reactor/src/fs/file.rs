@@ -27,7 +27,7 @@ pub struct OpenOptions {
 }
 
 impl OpenOptions {
-    /// All off.
+    /// Creates options that are all off.
     pub fn new() -> OpenOptions {
         OpenOptions::default()
     }
@@ -125,7 +125,7 @@ impl File {
         File { descriptor: Rc::new(descriptor), direct }
     }
 
-    /// For an operation, which keeps the file open until its last completion.
+    /// A reference to the descriptor, with which an operation keeps the file open until its last completion.
     fn held(&self) -> Rc<Descriptor> {
         Rc::clone(&self.descriptor)
     }
@@ -145,7 +145,7 @@ impl File {
             Ok(descriptor) if !options.direct || takes_blocks(&descriptor) => {
                 Ok(File::new(descriptor, options.direct))
             }
-            // The disk needs larger blocks.
+            // The disk needs a larger alignment for direct I/O, so use the page cache.
             Ok(_) => open_indirect(path, flags).await,
             // The file system does not support O_DIRECT.
             Err(error) if options.direct && error.raw_os_error() == Some(libc::EINVAL) => {
@@ -161,7 +161,8 @@ impl File {
     /// On a direct file, `offset`, `len` and the position of the free capacity must be aligned to
     /// [`DIRECT_ALIGN`](crate::DIRECT_ALIGN).
     ///
-    /// # Errors The errors of pread(2), and `InvalidInput` if `buf` has too little free capacity.
+    /// # Errors
+    /// The errors of pread(2), and `InvalidInput` if `buf` has too little free capacity.
     pub async fn read_at(&self, mut buf: BytesMut, offset: u64, len: usize) -> io::Result<BytesMut> {
         if buf.capacity() - buf.len() < len {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "the buffer is too small for the read"));
@@ -190,7 +191,8 @@ impl File {
     /// On a direct file, the offset, the memory and the length of each merged slice must be aligned to
     /// [`DIRECT_ALIGN`](crate::DIRECT_ALIGN). Dropping the future does not stop the write.
     ///
-    /// # Errors The errors of pwritev2(2). After an error any part of `data` may have been written.
+    /// # Errors
+    /// The errors of pwritev2(2). After an error any part of `data` may have been written.
     pub async fn write_at(&self, data: Vec<Bytes>, mut offset: u64, sync: Sync) -> io::Result<()> {
         if self.direct && !self.descriptor.is_simulated() {
             huge_pages::note(&data);
@@ -215,15 +217,16 @@ impl File {
     /// Waits until all written data, and the metadata needed to read it, are on stable storage
     /// (fdatasync(2)). The file's entry in its folder needs [`sync_dir`](super::sync_dir).
     ///
-    /// # Errors The errors of fdatasync(2). Do not repeat a failed sync, because the kernel may have dropped
-    /// the data.
+    /// # Errors
+    /// The errors of fdatasync(2). Do not repeat a failed sync, because the kernel may have dropped the data.
     pub async fn sync_data(&self) -> io::Result<()> {
         self.sync(true).await
     }
 
     /// Like [`sync_data`](File::sync_data), with all metadata (fsync(2)).
     ///
-    /// # Errors Like [`sync_data`](File::sync_data).
+    /// # Errors
+    /// Like [`sync_data`](File::sync_data).
     pub async fn sync_all(&self) -> io::Result<()> {
         self.sync(false).await
     }
@@ -252,8 +255,9 @@ impl File {
 
     /// Reserves space for `len` bytes at `offset`, and extends the file if it is shorter (fallocate(2)).
     ///
-    /// # Errors The errors of fallocate(2): `ENOSPC` on a full disk, `EOPNOTSUPP` if the file system does not
-    /// support it.
+    /// # Errors
+    /// The errors of fallocate(2): `ENOSPC` on a full disk, `EOPNOTSUPP` if the file system does not support
+    /// it.
     #[boxed]
     pub async fn allocate(&self, offset: u64, len: u64) -> io::Result<()> {
         Operation::start(Op::Allocate { file: self.held(), offset, len }).await.0.map(drop)
@@ -262,12 +266,13 @@ impl File {
     /// Sets the length in bytes (ftruncate(2)). Rings support this since Linux 6.9. Before that, another
     /// thread does it, because freeing many blocks can take tens of milliseconds.
     ///
-    /// # Errors The errors of ftruncate(2).
+    /// # Errors
+    /// The errors of ftruncate(2).
     #[boxed]
     pub async fn truncate(&self, len: u64) -> io::Result<()> {
         match Operation::start(Op::Truncate { file: self.held(), len }).await.0 {
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {
-                // With a descriptor of its own, so that dropping this future cannot close it too early.
+                // The thread gets its own descriptor, so that dropping this future cannot close it too early.
                 let file = sys::duplicate(self.descriptor.raw())?;
                 let (done, truncated) = crate::oneshot::channel();
                 let truncate = move || done.send(sys::truncate(file.as_raw_fd(), len));
@@ -290,7 +295,7 @@ async fn open_indirect(path: &Path, flags: i32) -> io::Result<File> {
     Ok(File::new(descriptor, false))
 }
 
-/// Whether direct I/O with blocks of [`DIRECT_ALIGN`] bytes works, as far as the file system says.
+/// Whether direct I/O with blocks of [`DIRECT_ALIGN`] bytes works, according to the file system.
 fn takes_blocks(descriptor: &Descriptor) -> bool {
     let needed =
         if descriptor.is_simulated() { None } else { sys::direct_alignment(descriptor.raw()).ok().flatten() };

@@ -27,7 +27,8 @@ async fn stat(path: &Path, follow: bool) -> io::Result<Metadata> {
 /// Creates a folder and its missing parents. Returns the created folders, the outermost first. They are not
 /// synced: see [`sync_dir`].
 ///
-/// # Errors The errors of mkdir(2).
+/// # Errors
+/// The errors of mkdir(2).
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<Vec<PathBuf>> {
     create_missing(path.as_ref()).await
 }
@@ -86,7 +87,8 @@ pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
 /// Removes a folder and its contents. Only for start-up and maintenance, because the listing blocks the
 /// thread.
 ///
-/// # Errors The errors of readdir(3), unlink(2) and rmdir(2). Files removed before the error stay removed.
+/// # Errors
+/// The errors of readdir(3), unlink(2) and rmdir(2). Files removed before the error stay removed.
 pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     remove_tree(path.as_ref().to_path_buf()).await
 }
@@ -112,8 +114,8 @@ async fn remove_tree(path: PathBuf) -> io::Result<()> {
 /// Renames a file or folder. A file at `to` is replaced atomically. The folder is not synced: see
 /// [`sync_dir`].
 ///
-/// # Errors The errors of rename(2). overlayfs cannot rename a folder that belongs to the image of a
-/// container.
+/// # Errors
+/// The errors of rename(2). overlayfs cannot rename a folder that belongs to the image of a container.
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let op = Op::Rename { from: sys::c_path(from.as_ref())?, to: sys::c_path(to.as_ref())? };
     perform(op).await.map(drop).map_err(|error| match error.kind() {
@@ -127,7 +129,8 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
 
 /// Whether there is a file or folder at `path`.
 ///
-/// # Errors The errors of statx(2), except that nothing is there.
+/// # Errors
+/// The errors of statx(2), except "not found".
 pub async fn exists(path: impl AsRef<Path>) -> io::Result<bool> {
     match stat(path.as_ref(), true).await {
         Ok(_) => Ok(true),
@@ -138,14 +141,16 @@ pub async fn exists(path: impl AsRef<Path>) -> io::Result<bool> {
 
 /// The type of the entry at `path`. Links are not followed.
 ///
-/// # Errors The errors of statx(2).
+/// # Errors
+/// The errors of statx(2).
 pub async fn kind(path: impl AsRef<Path>) -> io::Result<Kind> {
     Ok(stat(path.as_ref(), false).await?.kind)
 }
 
 /// When a file was created and last written.
 ///
-/// # Errors The errors of statx(2).
+/// # Errors
+/// The errors of statx(2).
 pub async fn times(path: impl AsRef<Path>) -> io::Result<FileTimes> {
     Ok(stat(path.as_ref(), true).await?.times)
 }
@@ -153,15 +158,17 @@ pub async fn times(path: impl AsRef<Path>) -> io::Result<FileTimes> {
 /// Waits until the entries of a folder are on stable storage. This is needed after a file was created,
 /// renamed or removed in it.
 ///
-/// # Errors The errors of open(2) and fsync(2).
+/// # Errors
+/// The errors of open(2) and fsync(2).
 pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
     File::open(path, &OpenOptions::new().read(true)).await?.sync_all().await
 }
 
 /// Reads a whole small file.
 ///
-/// # Errors The errors of open(2) and read(2), and `InvalidInput` if it is not a file, because opening a pipe
-/// could block forever.
+/// # Errors
+/// The errors of open(2) and read(2), and `InvalidInput` if it is not a file, because opening a pipe could
+/// block forever.
 pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     read_whole(path.as_ref()).await
 }
@@ -191,7 +198,8 @@ pub struct DirEntry {
 /// The entries of a folder, sorted by name. Only for start-up and maintenance, because the listing blocks the
 /// thread.
 ///
-/// # Errors The errors of opendir(3), readdir(3) and stat(2).
+/// # Errors
+/// The errors of opendir(3), readdir(3) and stat(2).
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<DirEntry>> {
     sorted_entries(path.as_ref())
 }
@@ -231,8 +239,9 @@ pub(super) fn list(path: &Path) -> io::Result<Vec<DirEntry>> {
 /// Replaces the contents of a file atomically: after a crash it has either its old or its new contents.
 /// Writes `path` + `.tmp`, syncs it, renames it to `path`, and syncs the folder.
 ///
-/// # Errors The errors of open(2), write(2), fsync(2) and rename(2). After an error the file has its old or
-/// its new contents. The temporary file is removed, because on a full disk its space is needed.
+/// # Errors
+/// The errors of open(2), write(2), fsync(2) and rename(2). After an error the file has its old or its new
+/// contents. The temporary file is removed, because on a full disk its space is needed.
 pub async fn replace(path: impl AsRef<Path>, contents: &[u8]) -> io::Result<()> {
     let path = path.as_ref();
     replace_with(path, contents, true).await?;
@@ -243,7 +252,8 @@ pub async fn replace(path: impl AsRef<Path>, contents: &[u8]) -> io::Result<()> 
 /// Like [`replace`], but syncs nothing. After a crash, the file may be missing, or have any contents. This is
 /// for caches with a checksum.
 ///
-/// # Errors The errors of open(2), write(2) and rename(2).
+/// # Errors
+/// The errors of open(2), write(2) and rename(2).
 pub async fn replace_cache(path: impl AsRef<Path>, contents: &[u8]) -> io::Result<()> {
     replace_with(path.as_ref(), contents, false).await
 }

@@ -1,4 +1,4 @@
-//! Lists a folder while the core serves. io_uring has no operation for that.
+//! Lists a folder without blocking the core. io_uring has no operation for that.
 
 use std::io;
 use std::path::PathBuf;
@@ -9,7 +9,8 @@ use crate::{boxed, core};
 
 /// As [`read_dir`], but a worker thread waits for the disk, so the core can do other work.
 ///
-/// # Errors The errors of [`read_dir`], and an error if no thread can be started.
+/// # Errors
+/// The errors of [`read_dir`], and an error if no thread can be started.
 #[boxed]
 pub async fn read_dir_on_worker(path: PathBuf) -> io::Result<Vec<DirEntry>> {
     static LISTING: Workers = Workers::new("ringlog-listing", 1);

@@ -40,7 +40,8 @@ impl Drop for Held {
 /// Creates the file at `path` if it does not exist, and locks it (flock(2)). `None` if it is already locked,
 /// also by this process. Only for start-up, because it blocks the thread. Works on any thread.
 ///
-/// # Errors The errors of open(2) and flock(2).
+/// # Errors
+/// The errors of open(2) and flock(2).
 pub fn lock(path: impl AsRef<Path>) -> io::Result<Option<LockedFile>> {
     let path = path.as_ref();
     if let Some(machine) = core::try_with(|core| core.machine().cloned()).flatten() {
@@ -58,7 +59,8 @@ pub fn lock(path: impl AsRef<Path>) -> io::Result<Option<LockedFile>> {
 /// otherwise, which a full disk does not have, and direct writes go through the page cache. It has no effect
 /// on other file systems. Only for start-up, because it blocks the thread.
 ///
-/// # Errors The errors of ioctl_iflags(2).
+/// # Errors
+/// The errors of ioctl_iflags(2).
 pub fn overwrite_in_place(folder: impl AsRef<Path>) -> io::Result<()> {
     let folder = sys::c_path(folder.as_ref())?;
     if core::is_simulated() || sys::file_system_magic(&folder)? != sys::BTRFS {
@@ -80,7 +82,8 @@ pub struct Space {
 
 /// The space of the file system that has `path` (statvfs(3)). Only for start-up and maintenance.
 ///
-/// # Errors The errors of statvfs(3).
+/// # Errors
+/// The errors of statvfs(3).
 pub fn space(path: impl AsRef<Path>) -> io::Result<Space> {
     if let Some(space) = core::try_with(|core| core.machine().map(|machine| machine.space())).flatten() {
         return Ok(space);

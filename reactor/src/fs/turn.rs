@@ -12,11 +12,12 @@ use crate::timer::sleep;
 const LOOK_AGAIN: Duration = Duration::from_millis(1);
 
 thread_local! {
-    /// The turns with the ids of their cores. In a simulation, several cores share a thread.
+    /// The paths that are locked now, each with the id of its core. In a simulation, several cores share a
+    /// thread.
     static TAKEN: RefCell<BTreeSet<(u64, PathBuf)>> = const { RefCell::new(BTreeSet::new()) };
 }
 
-/// The turn of a task for a path. It ends when it is dropped.
+/// The exclusive use of a path by one task. Dropping it releases the path.
 #[derive(Debug)]
 pub struct Turn {
     key: (u64, PathBuf),

@@ -36,7 +36,7 @@ pub(super) fn create() -> io::Result<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(fd as RawFd) })
 }
 
-/// Reports each change of `fd` once, with its number.
+/// Adds `fd` to the epoll set, edge-triggered. Each event carries the number of `fd`.
 pub(super) fn add(epoll: &OwnedFd, fd: RawFd, flags: c_int) -> io::Result<()> {
     let mut event = libc::epoll_event { events: (flags | libc::EPOLLET) as u32, u64: fd as u64 };
     // SAFETY: `event` is readable.
@@ -50,13 +50,14 @@ pub(super) fn remove(epoll: &OwnedFd, fd: RawFd) {
     unsafe { libc::epoll_ctl(epoll.as_raw_fd(), libc::EPOLL_CTL_DEL, fd, null_mut()) };
 }
 
-/// Replaces `events` by the next ones, as many as it has capacity for.
+/// Waits for events, and replaces the contents of `events` with them, up to its capacity.
 pub(super) fn wait(
     epoll: &OwnedFd,
     events: &mut Vec<libc::epoll_event>,
     limit: Option<Duration>,
 ) -> io::Result<()> {
-    /// Old seccomp profiles and emulators do not know epoll_pwait2(2). Timers are then up to 1 ms late.
+    /// Whether epoll_pwait2(2) works. Old seccomp profiles and emulators lack it; timers are then up to 1 ms
+    /// late.
     static HAS_NANOSECONDS: AtomicBool = AtomicBool::new(true);
     events.clear();
     let (fd, place, room) = (epoll.as_raw_fd(), events.as_mut_ptr(), events.capacity() as c_int);
@@ -82,12 +83,13 @@ pub(super) fn wait(
         }
         return Ok(());
     };
-    // SAFETY: the kernel has written so many events, within the capacity.
+    // SAFETY: the kernel has written `count` events, within the capacity.
     unsafe { events.set_len(count) };
     Ok(())
 }
 
-/// For connect(2) and accept(2), which have no flag for one call.
+/// Makes a socket non-blocking. connect(2) and accept(2) need this, because they have no flag like
+/// `MSG_DONTWAIT`.
 pub(super) fn set_nonblocking(fd: RawFd) -> i32 {
     // SAFETY: the call takes no pointers. A new socket has no other flags to keep.
     result_of(|| unsafe { libc::fcntl(fd, libc::F_SETFL, libc::O_NONBLOCK) }.into())

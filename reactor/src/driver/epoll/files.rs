@@ -16,7 +16,8 @@ use crate::op::Op;
 use crate::shared::Shared;
 use crate::slab::Key;
 
-/// A thread is started when all others are busy, so that a commit does not wait for slow reads.
+/// The most file threads of a core. A thread is started when all others are busy, so that a commit does not
+/// wait for slow reads.
 const MOST_THREADS: usize = 16;
 
 /// A system call with its arguments.
@@ -30,12 +31,13 @@ pub(super) struct FileThreads {
     results: Queue<i32>,
     core: Arc<Shared>,
     threads: usize,
-    /// Calls whose results were not taken.
+    /// The number of calls whose results were not taken yet.
     open: usize,
 }
 
 impl FileThreads {
-    /// The queues need no limit of their own: each call has an entry in the core's table.
+    /// Creates the queues; the threads start later. The queues need no limit of their own: each call has an
+    /// entry in the core's table.
     pub(super) fn new(core: Arc<Shared>) -> FileThreads {
         FileThreads { calls: flume::unbounded(), results: flume::unbounded(), core, threads: 0, open: 0 }
     }
@@ -72,7 +74,7 @@ impl FileThreads {
         self.results.1.try_iter().take(self.open).inspect(|_| self.open -= 1)
     }
 
-    /// Blocks the core's thread. Call it only when the core ends.
+    /// Waits for the next result. This blocks the core's thread, so call it only when the core ends.
     pub(super) fn wait_for_result(&mut self) -> (Key, i32) {
         self.open = self.open.checked_sub(1).expect("a call is open");
         self.results.1.recv().expect("this has a sender")
@@ -92,7 +94,7 @@ impl Call {
         if number != libc::SYS_pwritev2 || ![libc::ENOSYS, libc::EOPNOTSUPP].contains(&-result) {
             return result;
         }
-        // Emulators and sandboxes may lack the call or its flag. Nothing was written.
+        // Emulators and sandboxes may lack pwritev2(2) or its flag. Nothing was written then.
         let written = Call(libc::SYS_pwritev, arguments).make();
         let synced = if written >= 0 && f != 0 { Call::new(libc::SYS_fdatasync, [a]).make() } else { 0 };
         if synced < 0 { synced } else { written }

@@ -140,7 +140,7 @@ impl Epoll {
         }
     }
 
-    /// The socket leaves this core.
+    /// Removes a socket from this core's epoll set, before it is closed or moves to another core.
     pub(crate) fn release(&mut self, fd: RawFd) {
         if let Some(watch) = self.watched.remove(&fd) {
             assert!(watch.reader.is_none() && watch.writer.is_none(), "its operations were cancelled");
@@ -148,7 +148,8 @@ impl Epoll {
         }
     }
 
-    /// No thread uses the descriptor: an operation on a file holds it until its completion.
+    /// Closes `fd` at once. No file thread uses it, because a file operation holds its descriptor until it
+    /// completes.
     pub(crate) fn close(&mut self, fd: RawFd) {
         self.release(fd);
         sys::close(fd);
@@ -189,7 +190,7 @@ impl Epoll {
             let op = &mut ops.get_mut(key).expect(STAYS).op;
             match self.attempt(key, op) {
                 (result, None) => self.settle(key, op, result),
-                // The receive goes on until the socket is empty, or the core stops it for its unread results.
+                // The receive continues until the socket is empty, or until too many results are unread.
                 (result, item) => {
                     self.ready.push_front(key);
                     return Some(Completion { key, result, more: true, item });
@@ -198,7 +199,8 @@ impl Epoll {
         }
     }
 
-    /// All operations on sockets are cancelled, so only files are left to wait for.
+    /// Waits for file operations while the core ends; those on sockets are cancelled already. True once
+    /// nothing is in flight.
     pub(crate) fn drain_turn(&mut self) -> bool {
         if self.in_flight > 0 && !self.has_completions() {
             self.done.push_back(self.files.wait_for_result());
