@@ -1,4 +1,4 @@
-//! Describes operations in words, for people who read the events of a run.
+//! Describes operations as text, for the event log of a run.
 
 use std::ffi::CStr;
 use std::os::fd::RawFd;
@@ -8,7 +8,7 @@ use ringlog_reactor::simulated::{Gather, Op, SimulatedMachine};
 
 use super::machine::{Machine, OpenFile};
 
-/// An operation that has just completed with `result`.
+/// Describes an operation that has just completed with `result`.
 pub(super) fn describe(machine: &Machine, op: &Op, target: Option<OpenFile>, result: i32) -> String {
     let file = || name_of(machine, target);
     let peer = |fd: &RawFd| match machine.peer_addr(*fd) {

@@ -21,9 +21,9 @@ use super::world::Event;
 
 pub(super) struct SimDriver {
     machine: Rc<Machine>,
-    /// Operations whose time has come.
+    /// Operations that are due.
     due: VecDeque<Key>,
-    /// The open files of the operations for which they were looked up at the start.
+    /// The open file of each operation whose descriptor was looked up when the operation started.
     targets: BTreeMap<Key, OpenFile>,
     /// Operations that were cancelled.
     cancelled: BTreeSet<Key>,
@@ -142,7 +142,7 @@ impl SimDriver {
         Completion { key, result, more: false, item: None }
     }
 
-    /// A multishot operation has another result, and continues.
+    /// Creates a completion for a multishot operation that continues afterwards.
     fn go_on(&mut self, key: Key, result: i32, item: Item) -> Completion {
         self.machine.schedule(key, PACKET_NANOS);
         Completion { key, result, more: true, item: Some(item) }
@@ -191,7 +191,7 @@ impl SimDriver {
         }
     }
 
-    /// A connect had no answer: tries again later, or fails.
+    /// Handles a connect that got no answer: retries later, or fails.
     fn try_again(&mut self, key: Key) -> Progress<Step> {
         let tries = self.unanswered.entry(key).or_insert(0);
         if *tries == CONNECT_TRIES {

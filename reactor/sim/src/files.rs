@@ -140,7 +140,7 @@ fn write(machine: &Machine, file: OpenFile, data: &Gather, offset: u64, sync: bo
     Ok(written as i32)
 }
 
-/// What direct I/O requires of every offset, length and address. The simulation requires [`DIRECT_ALIGN`],
+/// Whether an offset, length or address is aligned for direct I/O. The simulation requires [`DIRECT_ALIGN`],
 /// although many real disks accept 512 bytes.
 fn is_aligned(number: u64) -> bool {
     number.is_multiple_of(DIRECT_ALIGN as u64)

@@ -216,9 +216,9 @@ impl Host {
         self.state.with_process(|process| process.end_after(polls, End::Killed));
     }
 
-    /// The power fails. The process ends, and any part of the unsynced data is lost ([`SimDisk::crash`]). Its
-    /// peers receive nothing, not even a reset. The next [`start`](Host::start) switches the machine on
-    /// again.
+    /// Simulates a power failure. The process ends, and any part of the unsynced data is lost
+    /// ([`SimDisk::crash`]). Its peers receive nothing, not even a reset. The next [`start`](Host::start)
+    /// switches the machine on again.
     pub fn power_off(&self) {
         self.state.end(&self.world, End::PowerFailed);
     }
@@ -252,14 +252,14 @@ impl Host {
         self.world.log(&self.state.name, || "disk is released".to_owned());
     }
 
-    /// Each sync and each synced write that begins from now on takes this much longer. Zero ends that.
+    /// From now on, each fsync and each write with `RWF_DSYNC` takes `sync_time` longer. Zero ends the delay.
     pub fn slow_disk(&self, sync_time: Duration) {
         self.state.sickness.sync_nanos.set(nanos(sync_time));
         self.world.log(&self.state.name, || format!("disk needs {sync_time:?} more for each sync"));
     }
 
-    /// From now on, the process stands still for `pause` (see [`pause`](Host::pause)) and then runs for
-    /// `slice`, again and again, as under a CPU quota. A poll takes about a microsecond.
+    /// From now on, the process is paused for `pause` (see [`pause`](Host::pause)) and then runs for `slice`,
+    /// again and again, as under a CPU quota. A poll takes about a microsecond.
     ///
     /// # Panics
     /// If `slice` is zero.
@@ -270,7 +270,7 @@ impl Host {
         self.world.log(&self.state.name, || format!("runs for {slice:?} after each pause of {pause:?}"));
     }
 
-    /// Ends what [`starve`](Host::starve) has begun.
+    /// Ends the pauses that [`starve`](Host::starve) has started.
     pub fn stop_starving(&self) {
         self.state.sickness.starving.set(None);
         self.world.log(&self.state.name, || "runs without pauses".to_owned());
@@ -284,10 +284,10 @@ impl Host {
 
     /// From now on, the monotonic clock and all timers run faster than the true time by this many parts per
     /// million; slower if the number is negative. The wall clock stays right. 0 sets the normal rate again,
-    /// but the clock keeps its lead.
+    /// but the clock keeps the difference that it has built up.
     ///
     /// # Panics
-    /// If the clock would stop or go back, which is so at -1,000,000 and below.
+    /// If the clock would stop or go back, that is at -1,000,000 and below.
     pub fn set_clock_rate(&self, fast_ppm: i64) {
         self.state.clock.set_rate(fast_ppm, self.world.nanos());
         self.world.log(&self.state.name, || format!("monotonic clock runs {fast_ppm} ppm fast"));

@@ -54,7 +54,8 @@ use world::World;
 /// The address of the machine that [`Simulation::run`] runs its main future on.
 pub const MAIN_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 255, 255, 254));
 
-/// See the head of this crate.
+/// A deterministic world of simulated machines, disks and a network. The crate's documentation has an
+/// overview.
 pub struct Simulation {
     world: Rc<World>,
     main: Host,
@@ -128,7 +129,8 @@ impl Simulation {
         schedule::run(&self.world, &self.main.state, polls, main, after_poll)
     }
 
-    /// The power of the main machine fails: any part of the unsynced data may be lost. Call it between runs.
+    /// Simulates a power failure of the main machine: any part of the unsynced data may be lost. Call it
+    /// between runs.
     pub fn crash(&self) {
         self.disk().crash();
     }
@@ -144,8 +146,8 @@ impl Simulation {
         self.world.trace().hash()
     }
 
-    /// From now on, keeps a description of the last `count` events. This costs time, so use it when a run is
-    /// repeated to be read.
+    /// From now on, keeps a description of the last `count` events. This costs time, so use it when you
+    /// repeat a run to debug it.
     pub fn keep_events(&self, count: usize) {
         self.world.trace().keep(count);
     }
@@ -174,7 +176,8 @@ impl Simulation {
     /// Switches on a mutant ([`mutant`](ringlog_reactor::marks::mutant)) in the code under test. `None`
     /// switches it off.
     ///
-    /// # Panics If the mutants are not built in.
+    /// # Panics
+    /// If the mutants are not built in.
     pub fn set_mutant(&self, name: Option<&'static str>) {
         self.world.set_mutant(name);
     }

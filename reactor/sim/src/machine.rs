@@ -88,7 +88,7 @@ impl Machine {
         if self.files.borrow().len() < self.host.open_files.get() { Ok(()) } else { Err(libc::EMFILE) }
     }
 
-    /// The file gets the lowest free number, as in the kernel. So a number soon stands for another file.
+    /// Adds an open file. It gets the lowest free descriptor, as in the kernel, so numbers are soon reused.
     pub(super) fn add_file(&self, file: OpenFile) -> Descriptor {
         let mut files = self.files.borrow_mut();
         let free = (FIRST_FILE..).find(|fd| !files.contains_key(fd)).expect("few files are open");
@@ -117,7 +117,7 @@ impl Machine {
         self.world.net(|net| net.connect((fd, accepted), self.process, from, there, to))
     }
 
-    /// The delay of a packet to `to` and of its answer, in addition to the usual time.
+    /// The extra round-trip delay to `to`, in addition to the usual time of a packet.
     pub(super) fn round_trip(&self, to: SocketAddr) -> u64 {
         let here = self.process.host;
         self.world.route(here, to.ip()).map_or(0, |there| self.world.net(|net| net.round_trip(here, there)))

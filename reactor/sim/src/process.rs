@@ -42,13 +42,13 @@ pub(super) struct Process {
     id: ProcessId,
     core: SimulatedCore,
     machine: Rc<Machine>,
-    /// `None` for the process whose main future is polled by the simulation's caller.
+    /// The main future; `None` if the caller of the simulation polls it.
     main: RefCell<Option<Main>>,
     /// How many more polls the process may have, and how it ends after them.
     budget: RefCell<Option<(u64, End)>>,
-    /// One of its tasks runs now, so the process cannot be removed.
+    /// A task of the process is being polled, so the process cannot be removed.
     is_polled: Cell<bool>,
-    /// How the process ends when that task returns.
+    /// How the process must end when the task that is being polled returns.
     doomed: RefCell<Option<End>>,
 }
 
@@ -101,7 +101,7 @@ impl Process {
         }
     }
 
-    /// True once the main future has ended.
+    /// Polls the main future. Returns true if it has ended.
     fn poll_main(&self) -> bool {
         let mut main = self.main.borrow_mut();
         let Some(future) = main.as_mut() else { return false };
@@ -127,8 +127,8 @@ impl Process {
         *self.budget.borrow_mut() = Some((polls, end));
     }
 
-    /// Whether the process cannot end now, because one of its own tasks asked for it. It then ends when that
-    /// task returns.
+    /// Postpones the end of the process if one of its own tasks is being polled, and returns whether it did.
+    /// The process then ends when that task returns.
     pub(super) fn defers(&self, end: &End) -> bool {
         if self.is_polled.get() {
             *self.doomed.borrow_mut() = Some(end.clone());
@@ -147,7 +147,7 @@ impl Process {
         self.core.next_deadline().map(|deadline| self.machine.true_time_of(deadline))
     }
 
-    /// Drops everything. Call it only when the host no longer refers to the process.
+    /// Drops all tasks and operations of the process. Call it only after the host has released the process.
     pub(super) fn tear_down(&self) {
         self.core.visit(|| drop(self.main.take()));
         self.core.end();

@@ -51,7 +51,7 @@ pub(super) fn run<F: Future>(
     None
 }
 
-/// While this exists, the host has the main process.
+/// A guard that keeps the main process registered on its host.
 struct Running<'a>(&'a HostState);
 
 impl Drop for Running<'_> {
@@ -126,7 +126,7 @@ fn last_events(world: &World) -> String {
     world.trace().lines().iter().map(|line| format!("\n{line}")).collect()
 }
 
-/// Handles all timers and events whose time has come.
+/// Handles all timers and events that are due.
 fn settle(world: &World) {
     let now = world.nanos();
     for index in 0.. {

@@ -16,21 +16,22 @@ pub enum DiskHang {
 pub(super) enum DiskUse {
     Reads,
     Changes,
-    /// A sync, or a synced write.
+    /// An fsync, or a write with `RWF_DSYNC`.
     Syncs,
 }
 
-/// The present faults of one machine. They outlast its processes. `O` names an operation.
+/// The current faults of one machine. They remain when its process ends. `O` identifies an operation.
 pub(super) struct Sickness<O> {
     pub(super) hang: Cell<Option<DiskHang>>,
     /// The operations that wait for the hung disk.
     pub(super) hung: RefCell<Vec<O>>,
-    /// How much longer a sync or a synced write takes.
+    /// How much longer an fsync or a write with `RWF_DSYNC` takes.
     pub(super) sync_nanos: Cell<u64>,
     pub(super) starving: Cell<Option<Starving>>,
 }
 
-/// From `since` on, the process stands still for `pause` and runs for `slice`, in turn. In nanoseconds.
+/// From `since` on, the process is alternately paused for `pause` and runs for `slice`. All times are in
+/// nanoseconds.
 #[derive(Clone, Copy)]
 pub(super) struct Starving {
     pub(super) since: u64,
@@ -62,7 +63,7 @@ impl<O> Sickness<O> {
         if disk_use == DiskUse::Syncs { self.sync_nanos.get() } else { 0 }
     }
 
-    /// When the next slice begins, if a starved process stands still at `now`.
+    /// When the next slice begins, if a starved process is paused at `now`.
     pub(super) fn next_slice(&self, now: u64) -> Option<u64> {
         let Starving { since, pause, slice } = self.starving.get()?;
         let passed = (now - since) % (pause + slice);

@@ -1,4 +1,4 @@
-//! Records what happened: a hash over everything, and the last events in words.
+//! Records the events of a run: a hash over all of them, and the last ones as text.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -16,7 +16,7 @@ impl Trace {
         Trace { hash: Cell::new(0xCBF2_9CE4_8422_2325), lines: RefCell::default(), kept: Cell::new(0) }
     }
 
-    /// FNV-1a, word by word.
+    /// Adds a word to the hash (FNV-1a, with words instead of bytes).
     pub(super) fn word(&self, word: u64) {
         self.hash.set((self.hash.get() ^ word).wrapping_mul(0x0100_0000_01B3));
     }

@@ -25,7 +25,7 @@ pub(super) struct World {
     next_fd: Cell<RawFd>,
     net: RefCell<Net>,
     hosts: RefCell<Vec<Rc<HostState>>>,
-    /// Ordered by time. The second number separates events with the same time.
+    /// The pending events, ordered by time. The second number of the key separates events with the same time.
     events: RefCell<BTreeMap<(u64, u64), Event>>,
     last_event: Cell<u64>,
     marks: RefCell<BTreeMap<&'static str, u64>>,
@@ -43,7 +43,7 @@ pub(super) struct OpRef {
 /// An event at a certain time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Event {
-    /// The time of an operation has come.
+    /// An operation is due.
     Operation(OpRef),
     /// Checks a socket whose peer is silent.
     Watch(RawFd),
@@ -51,7 +51,7 @@ pub(super) enum Event {
     Refuse(RawFd),
 }
 
-/// A duration in nanoseconds, or the largest number.
+/// Converts a duration to nanoseconds, saturating at `u64::MAX`.
 pub(super) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
@@ -136,7 +136,7 @@ impl World {
         choice as usize
     }
 
-    /// Lets less than `nanos` pass, at random.
+    /// Advances the clock by a random time below `nanos`.
     pub(super) fn pass(&self, nanos: u64) {
         self.nanos.set(self.nanos.get() + self.random.below(nanos));
     }

@@ -35,8 +35,8 @@ pub(super) struct Content {
     pub(super) times: FileTimes,
     /// The dirty sectors of each page. No entry is 0.
     dirty: BTreeMap<u64, Sectors>,
-    /// The shortest length since the last sync, if the file was shortened. File systems save that as a whole,
-    /// or not at all.
+    /// The shortest length since the last sync, if the file was shortened. File systems save a truncation
+    /// completely, or not at all.
     shortened_to: Option<u64>,
 }
 
@@ -119,7 +119,7 @@ impl Content {
         self.durable_len = self.len;
     }
 
-    /// A sync failed. The kernel marks the pages as clean, although they did not reach the disk.
+    /// Simulates a failed sync. The kernel marks the pages as clean, although they did not reach the disk.
     pub(super) fn sync_fails(&mut self) {
         self.dirty.clear();
         self.shortened_to = None;
@@ -132,7 +132,8 @@ impl Content {
         }
     }
 
-    /// A sync reports success but saves nothing except the length, which the file system keeps.
+    /// Simulates a sync that reports success but saves nothing except the length, which the file system
+    /// keeps.
     pub(super) fn lose_dirty(&mut self) {
         self.keep_shortened();
         self.dirty.clear();
@@ -185,8 +186,8 @@ impl Content {
         }
     }
 
-    /// The power fails. Of each dirty page, all sectors, none or some reached the disk; about `percent` of
-    /// all pages did.
+    /// Simulates a power failure. Of each dirty page, all sectors, none or some reached the disk; about
+    /// `percent` of all pages did.
     pub(super) fn crash(&mut self, random: &Random, percent: u64) {
         if self.shortened_to.is_some() && random.below(100) < percent {
             self.keep_shortened();

@@ -19,8 +19,8 @@ pub struct DiskFaults {
     pub read_error: u64,
     /// A write fails with `EIO`, after a part of it was written.
     pub write_error: u64,
-    /// A sync, or a synced write, fails with `EIO`. The data that it should have saved is lost in the next
-    /// crash.
+    /// An fsync, or a write with `RWF_DSYNC`, fails with `EIO`. The data that it should have saved is lost in
+    /// the next crash.
     pub sync_error: u64,
     /// A read, write or sync takes `stall_for` longer.
     pub stall: u64,
@@ -32,8 +32,8 @@ pub struct DiskFaults {
     pub short_write: u64,
     /// A direct or synced write goes to another place of this or another file, and reports success.
     pub misdirect: u64,
-    /// A synced write, or everything that a sync should save, does not reach the disk, but reports success.
-    /// With direct I/O the next read shows this; otherwise the first read after a crash.
+    /// An fsync or a write with `RWF_DSYNC` reports success, but the data does not reach the disk. With
+    /// direct I/O the next read shows this; otherwise the first read after a crash.
     pub lost_write: u64,
     /// A read flips one bit of the data that it reads, also on the disk.
     pub bit_rot: u64,
@@ -58,7 +58,7 @@ pub(super) struct Faults {
     pub(super) full: bool,
     pub(super) no_inodes: bool,
     pub(super) total_bytes: u64,
-    /// The last silent fault, in words.
+    /// A description of the last silent fault.
     lie: Option<String>,
 }
 
@@ -77,7 +77,7 @@ impl Faults {
         }
     }
 
-    /// The same random numbers, without any fault.
+    /// A copy with the same random numbers, but without any fault.
     pub(super) fn without_plan(&self) -> Faults {
         Faults { random: self.random.clone(), ..Faults::new(0) }
     }
@@ -111,7 +111,7 @@ impl Faults {
         self.error(self.plan.sync_error)
     }
 
-    /// Whether a write that is synced at once fails. `next_sync` is only for plain syncs.
+    /// The error of a write with `RWF_DSYNC`, if it is to fail. `next_sync` applies only to fsync.
     pub(super) fn synced_write_error(&self) -> Option<Errno> {
         self.error(self.plan.sync_error)
     }
@@ -148,7 +148,8 @@ impl Faults {
         self.happens(self.plan.lost_write)
     }
 
-    /// If a bit of these `len` bytes is to be flipped, its byte and its number in the byte.
+    /// Decides whether bit rot flips a bit in these `len` bytes. Returns the index of the byte and of the
+    /// bit.
     pub(super) fn rot(&self, len: u64) -> Option<(u64, u8)> {
         let rots = len > 0 && self.happens(self.plan.bit_rot);
         rots.then(|| (self.random.below(len), self.random.below(8) as u8))
@@ -159,7 +160,7 @@ impl Faults {
         self.random.below(choices)
     }
 
-    /// Keeps a description of a silent fault for the events.
+    /// Stores the description of a silent fault for the event log.
     pub(super) fn lied(&mut self, how: String) {
         self.lie = Some(how);
     }

@@ -114,7 +114,8 @@ impl Disk {
         failed.map_or(Ok(()), Err)
     }
 
-    /// The bytes do not reach the disk, but the file gets its new length, because the file system knows it.
+    /// Simulates a lost write. The bytes do not reach the disk, but the file gets its new length, because the
+    /// file system knows it.
     fn lose(&mut self, write: Write<'_>) -> Result<(), Errno> {
         let Write { file, offset, bytes, sync } = write;
         self.change_file(file.inode, |content| {
@@ -127,7 +128,7 @@ impl Disk {
         })
     }
 
-    /// The bytes go to another place that is in use, possibly in another file.
+    /// Simulates a misdirected write: the bytes overwrite other data, possibly in another file.
     fn misdirect(&mut self, write: Write<'_>) -> Result<(), Errno> {
         let Write { file, offset, bytes, sync } = write;
         let target = self.victim(file.inode);
@@ -145,7 +146,7 @@ impl Disk {
         })
     }
 
-    /// The file that a misdirected write goes to. In half of all cases it is the right one.
+    /// The file that a misdirected write goes to. In half of all cases it is the intended file.
     fn victim(&mut self, meant: Inode) -> Inode {
         let files = self.files();
         if files.is_empty() || self.faults.draw(2) == 0 {

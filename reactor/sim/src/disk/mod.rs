@@ -33,8 +33,9 @@ impl SimDisk {
         SimDisk { state: Rc::new(RefCell::new(Disk::new(seed))) }
     }
 
-    /// The power fails. Each write that was not synced is kept, lost, or torn at sectors of 512 bytes. Each
-    /// change of a folder that was not synced is kept or lost. Call it while no simulation uses the disk.
+    /// Simulates a power failure. Each write that was not synced is kept, lost, or torn at sectors of 512
+    /// bytes. Each change of a folder that was not synced is kept or lost. Call it while no simulation uses
+    /// the disk.
     pub fn crash(&self) {
         self.state.borrow_mut().crash();
     }
@@ -55,7 +56,7 @@ impl SimDisk {
         self.state.borrow_mut().faults.next_sync = Some((others, errno));
     }
 
-    /// Whether a sync is still to fail, because of one of the two functions above.
+    /// Whether a failure that `fail_next_sync` or `fail_sync_after` has scheduled is still pending.
     pub fn has_sync_to_fail(&self) -> bool {
         self.state.borrow().faults.next_sync.is_some()
     }
@@ -76,7 +77,8 @@ impl SimDisk {
         self.state.borrow_mut().faults.no_inodes = no_inodes;
     }
 
-    /// The size that the disk reports from now on, as after an unmount. It limits nothing.
+    /// Sets the total size that the disk reports, for example to simulate an unmount. It does not limit
+    /// writes.
     pub fn set_total_bytes(&self, bytes: u64) {
         self.state.borrow_mut().faults.total_bytes = bytes;
     }
@@ -101,7 +103,7 @@ impl SimDisk {
         self.state.borrow_mut().forbidden.insert(path.into(), (errno, writes_only));
     }
 
-    /// Ends what [`SimDisk::forbid`] has begun.
+    /// Undoes [`SimDisk::forbid`] for `path`.
     pub fn allow(&self, path: impl AsRef<Path>) {
         self.state.borrow_mut().forbidden.remove(path.as_ref());
     }
@@ -127,7 +129,7 @@ impl SimDisk {
         files.into_iter().map(|(path, _, len)| (path, len)).collect()
     }
 
-    /// Waits until this many more folder entries were made, renamed or removed.
+    /// Waits until `more` further folder entries were created, renamed or removed.
     pub async fn folders_changed(&self, more: u64) {
         let until = self.state.borrow().changed + more;
         poll_fn(|cx| {

@@ -62,13 +62,13 @@ pub(crate) struct Disk {
     pub(crate) now_ms: i64,
     /// The length of all files that have a path.
     pub(super) used_bytes: u64,
-    /// What all reads have returned.
+    /// The total bytes that all reads have returned.
     pub(super) bytes_read: u64,
     /// The number of writes, and their bytes.
     pub(super) writes: (u64, u64),
     /// The limit for `used_bytes`.
     pub(super) limit_bytes: Option<u64>,
-    /// What cannot be opened, the error, and whether it is only for writes.
+    /// The paths that cannot be opened, each with its error and whether only writes are forbidden.
     pub(super) forbidden: BTreeMap<PathBuf, (Errno, bool)>,
 }
 
@@ -175,7 +175,8 @@ impl Disk {
         found
     }
 
-    /// A removed file uses no space. (On a real disk it does while it is open, but no test depends on that.)
+    /// Frees the space of a removed file. (A real disk does so only after the last close, but no test depends
+    /// on that.)
     fn free(&mut self, inode: Inode) {
         if let Ok(content) = self.file(inode) {
             let len = content.len();

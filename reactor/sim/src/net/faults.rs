@@ -25,7 +25,7 @@ pub struct SimNet {
 }
 
 impl SimNet {
-    /// How often any socket has sent.
+    /// The number of sends on all sockets so far.
     pub fn sends(&self) -> u64 {
         self.world.net(|net| net.sends)
     }
@@ -48,7 +48,7 @@ impl SimNet {
         self.world.log("network", words);
     }
 
-    /// Gives a name the address of a host, on all machines. With `None`, the name is not known any more.
+    /// Makes a host name resolve to `address` on all machines. `None` removes the name.
     pub fn set_name(&self, name: &str, address: Option<IpAddr>) {
         self.world.net(|net| match address {
             Some(address) => drop(net.names.insert(name.to_owned(), address)),
@@ -80,8 +80,8 @@ impl SimNet {
         }
     }
 
-    /// From now on, only some data gets from the host at `from` to the host at `to`. With `None`, all does
-    /// again, also what has waited.
+    /// From now on, limits the traffic from the host at `from` to the host at `to`. `None` removes the limit,
+    /// and the data that has waited is delivered.
     pub fn set_bottleneck(&self, from: IpAddr, to: IpAddr, bottleneck: Option<Bottleneck>) {
         let (from_host, to_host) = (self.world.host_at(from), self.world.host_at(to));
         self.world.net(|net| net.set_bottleneck(from_host, to_host, bottleneck));
@@ -281,7 +281,7 @@ impl Net {
         }
     }
 
-    /// A packet reaches a host that does not know the connection.
+    /// Handles a packet that reaches a host that does not know the connection.
     pub(crate) fn refuse(&mut self, fd: RawFd) {
         const TRY_AGAIN_NANOS: u64 = 1_000_000_000;
         let Some(stream) = self.stream(fd) else { return };

@@ -34,8 +34,8 @@ pub(super) struct Delay {
 /// What limits one direction between two hosts ([`SimNet::set_bottleneck`](super::SimNet::set_bottleneck)).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bottleneck {
-    /// Packets with more than this many bytes are lost, as with a wrong MTU. A connection stands still from
-    /// its first larger send on. Smaller sends before it arrive, and so do those of other connections.
+    /// Packets with more than this many bytes are lost, as with a wrong MTU. A connection stalls at its first
+    /// larger send. Smaller sends before it arrive, and so do those of other connections.
     LargestPacket(usize),
     /// Each connection carries at most this many bytes a second.
     BytesPerSecond(NonZeroU64),
@@ -139,7 +139,7 @@ impl Links {
         !self.dark.contains(&host)
     }
 
-    /// If the connection is to be lost now, how many of `bytes` still get through.
+    /// Decides whether this send loses the connection. If so, returns how many of `bytes` still arrive.
     pub(super) fn loses(&self, from: u32, to: u32, bytes: usize) -> Option<usize> {
         let one_in = *self.resets.get(&(from, to)).unwrap_or(&self.reset_one_in);
         if from == to || one_in == 0 || self.random.below(one_in) != 0 {

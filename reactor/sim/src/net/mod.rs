@@ -52,7 +52,7 @@ impl Listener {
     }
 }
 
-/// What happened when a waiting operation was tried.
+/// The result of trying an operation on a socket.
 pub(super) enum Progress<T> {
     Done(T),
     /// The operation waits for an event of its socket.
@@ -75,7 +75,7 @@ pub(super) struct Net {
     /// Events for the world, and their times in nanoseconds.
     timed: Vec<(u64, Event)>,
     links: Links,
-    /// How often any socket has sent.
+    /// The number of sends on all sockets so far.
     sends: u64,
     /// The addresses of host names.
     pub(super) names: BTreeMap<String, IpAddr>,
@@ -152,7 +152,7 @@ impl Net {
         self.listeners.iter().copied().find(hears)
     }
 
-    /// The delay of a packet to a host and of its answer, in addition to the usual time.
+    /// The extra round-trip delay between two hosts, in addition to the usual time of a packet.
     pub(super) fn round_trip(&self, here: u32, there: u32) -> u64 {
         self.links.delay(here, there) + self.links.delay(there, here)
     }
@@ -281,8 +281,8 @@ impl Net {
         sent
     }
 
-    /// Data was sent on `fd`. `wasted` bytes of it go to an end that does not exist any more; the sender does
-    /// not know this yet.
+    /// Records that data was sent on `fd`. `wasted` bytes of it go to an end that does not exist any more;
+    /// the sender does not know this yet.
     fn sent(&mut self, fd: RawFd, wasted: usize) {
         let now = self.now;
         let Some(stream) = self.stream(fd) else { return };
@@ -295,7 +295,7 @@ impl Net {
         }
     }
 
-    /// Sends something to `fd`.
+    /// Sends data, the end of the stream or a reset to `fd`.
     fn post(&mut self, fd: RawFd, load: Load) {
         let now = self.now;
         let Some(stream) = self.stream(fd) else { return };

@@ -13,7 +13,7 @@ use ringlog_reactor::simulated::KEEPALIVE;
 use crate::disk::Errno;
 use crate::host::ProcessId;
 
-/// How long TCP retransmits unacknowledged data: 15 times, as Linux's `tcp_retries2` says.
+/// How long TCP retransmits unacknowledged data: 15 times, the default of Linux's `tcp_retries2`.
 const RETRANSMIT_NANOS: u64 = 924_600_000_000;
 /// Keep-alive: the silence before the first probe, the time between two probes, and the silence after which
 /// the connection ends.
@@ -62,7 +62,7 @@ pub(super) struct Stream {
     pub(super) unacknowledged_since: Option<u64>,
 }
 
-/// Something on its way, and its arrival time in nanoseconds.
+/// A packet in transit, and its arrival time in nanoseconds.
 struct Packet {
     arrival: u64,
     load: Load,
@@ -120,7 +120,7 @@ impl Stream {
         self.unread
     }
 
-    /// Adds something on its way to this end, after everything that is already there.
+    /// Queues a packet for this end, after all packets that are already in transit.
     pub(super) fn post(&mut self, load: Load, arrival: u64, now: u64) {
         self.unread += load.len();
         let arrival = if self.is_stalled { HELD } else { arrival };
@@ -146,8 +146,8 @@ impl Stream {
         }
     }
 
-    /// The link to this end has no bottleneck any more. What has waited for it arrives at `arrival`, unless
-    /// the link is cut.
+    /// Removes the bottleneck of the link to this end. Data that has waited arrives at `arrival`, unless the
+    /// link is cut.
     pub(super) fn leave_bottleneck(&mut self, arrival: u64, is_cut: bool) {
         self.is_stalled = false;
         for packet in self.transit.iter_mut().filter(|packet| packet.arrival != HELD || !is_cut) {
@@ -174,7 +174,7 @@ impl Stream {
         }
     }
 
-    /// Data was sent to the other end.
+    /// Records that data was sent to the other end.
     pub(super) fn sent(&mut self, now: u64) {
         if self.silent_since.is_none() {
             self.heard = now;
@@ -191,7 +191,7 @@ impl Stream {
         self.is_from(one, other) || self.is_from(other, one)
     }
 
-    /// Whether only a cut separates the two ends.
+    /// Whether the link between the two ends is cut, while the other host still knows the connection.
     pub(super) fn is_cut_off(&self) -> bool {
         self.silent_since.is_some() && !self.is_forgotten
     }
@@ -254,7 +254,7 @@ impl Stream {
         probe
     }
 
-    /// The connection is lost. Data that has arrived can still be read.
+    /// Marks the connection as lost. Data that has arrived can still be read.
     pub(super) fn fail(&mut self, errno: Errno) {
         self.failed.get_or_insert(errno);
         self.transit.clear();
@@ -297,7 +297,7 @@ impl Inbox {
         }
     }
 
-    /// Takes the first `len` bytes. There must be at least so many.
+    /// Takes the first `len` bytes. The inbox must have at least that many.
     fn take(&mut self, len: usize) -> Bytes {
         let mut taken = BytesMut::with_capacity(len);
         while taken.len() < len {
