@@ -29,12 +29,13 @@ impl<T> ColdSort<T> for [T] {
     }
 }
 
-/// Sorts the indexes of `count` items. Returns the index with which each index is swapped, in their order.
+/// Sorts the indexes of `count` items, and returns the swaps that sort the items: in step `i`, item `i` is
+/// swapped with the item at `result[i]`.
 #[inline(never)]
 fn plan_swaps(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut swaps: Vec<usize> = (0..count).collect();
     swaps.sort_by(|one, other| compare(*one, *other));
-    // Earlier swaps move items, so these map between the first index of an item and its present one.
+    // Earlier swaps move items, so these two tables map between an item's original and current index.
     let mut index_of_item: Vec<usize> = (0..count).collect();
     let mut item_at_index = index_of_item.clone();
     for (index, swap) in swaps.iter_mut().enumerate() {

@@ -40,7 +40,7 @@ impl<C: Clock> Instant<C> {
 impl<C> Add<Duration> for Instant<C> {
     type Output = Self;
 
-    /// Stops at the end of the clock, after about 584 years.
+    /// Saturates at the end of the clock's range, after about 584 years.
     fn add(self, by: Duration) -> Self {
         Instant(self.0.saturating_add(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX)), PhantomData)
     }
@@ -49,7 +49,7 @@ impl<C> Add<Duration> for Instant<C> {
 impl<C: Clock> Sub for Instant<C> {
     type Output = Duration;
 
-    /// Zero if `earlier` is later.
+    /// The time since `earlier`; zero if `earlier` is later.
     fn sub(self, earlier: Self) -> Duration {
         self.saturating_since(earlier)
     }

@@ -3,7 +3,7 @@
 use std::ops::AddAssign;
 use std::time::Duration;
 
-/// The upper bounds of the buckets in microseconds. A last one has all longer latencies.
+/// The upper bounds of the buckets in microseconds. One more bucket counts all longer latencies.
 const BOUNDS_US: [u64; 16] = [
     25, 50, 100, 200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 51_200, 102_400, 500_000, 1_000_000,
     5_000_000,

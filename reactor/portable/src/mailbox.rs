@@ -38,8 +38,9 @@ impl<T> Outlet<T> {
         self.drain_if_closed();
     }
 
-    /// Called after every change that may leave a value in the queue. The queue's lock orders both sides:
-    /// either the receiver removes the value, or the sender sees here that the queue is closed.
+    /// Drops the queued values if the receiver is gone. Called after every change that may leave a value in
+    /// the queue. The queue's lock orders both sides: either the receiver removes the value, or the sender
+    /// sees here that the queue is closed.
     fn drain_if_closed(&self) {
         while self.is_closed() && self.queue.try_recv().is_ok() {}
     }

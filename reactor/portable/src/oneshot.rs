@@ -1,7 +1,7 @@
 //! A channel for one reply, between any two threads or runtimes.
 //!
-//! Each type of reply compiles its channel again, and the code of a [mailbox](crate::mailbox) is five times
-//! as large as this.
+//! The channel is compiled again for each type of reply, so its code must be small. The code of a
+//! [mailbox](crate::mailbox) is five times as large.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

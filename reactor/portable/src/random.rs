@@ -3,13 +3,13 @@
 use std::cell::Cell;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-/// SplitMix64 (Steele, Lea, Flood 2014): tiny, fast, and full-period from any seed. What must be reproducible
-/// draws from one of its own instead of `random_u64`.
+/// SplitMix64 (Steele, Lea, Flood 2014): tiny, fast, and full-period from any seed. Code that must be
+/// reproducible uses its own generator instead of `random_u64`.
 #[derive(Clone, Debug)]
 pub struct Random(Cell<u64>);
 
 impl Random {
-    /// The same seed gives the same numbers.
+    /// Creates a generator. The same seed gives the same numbers.
     pub fn new(seed: u64) -> Random {
         Random(Cell::new(seed))
     }
@@ -27,7 +27,7 @@ impl Random {
         Random::new(RandomState::new().build_hasher().finish())
     }
 
-    /// Any number.
+    /// The next random number, from the whole range of `u64`.
     pub fn next(&self) -> u64 {
         let state = self.0.get().wrapping_add(0x9E37_79B9_7F4A_7C15);
         self.0.set(state);
@@ -36,13 +36,13 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// Uniform enough for a simulation: 0 <= result < bound.
+    /// A random number from 0 to `bound - 1`. The distribution is uniform enough for a simulation.
     pub fn below(&self, bound: u64) -> u64 {
         assert!(bound > 0, "there is no number below zero");
         self.next() % bound
     }
 
-    /// Uniform in [0, 1).
+    /// A uniform random number in `[0, 1)`.
     pub fn unit(&self) -> f64 {
         (self.next() >> 11) as f64 / (1_u64 << 53) as f64
     }
