@@ -12,7 +12,7 @@ use syn::{
 /// Compiles the future of an `async fn` once, in its own crate, and returns it in a box.
 ///
 /// Without this attribute, each crate that awaits the function compiles it again, with all that it awaits. A
-/// call costs one allocation, so the attribute is for functions that no record waits for.
+/// call costs one allocation, so the attribute is for functions outside the hot path of records.
 ///
 /// `#[boxed(Send + Sync)]` is for a future that other threads may use. The function can have no type
 /// parameters, because its callers would compile it then. As in any `async fn`, the body runs at the first
