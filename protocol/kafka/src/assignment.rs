@@ -1,5 +1,5 @@
-//! What the members of a classic group write for each other: the topics that a member wants, and its
-//! partitions (`consumer` protocol, all versions).
+//! The subscriptions and assignments that the members of a classic group exchange (`consumer` protocol, all
+//! versions).
 
 use bytes::{Buf, BufMut};
 
@@ -8,24 +8,24 @@ use crate::fields::{put_string, take};
 /// Partitions, by the name of their topic.
 pub type PartitionsByName = Vec<(String, Vec<i32>)>;
 
-/// The first version has all that a broker writes, and each client reads it.
+/// The version that a broker writes. It has all fields that the broker needs, and every client can read it.
 const FIRST_VERSION: i16 = 0;
-/// The length of an assignor's own data, if it has none.
+/// The length that stands for null: the assignor has no user data.
 const NO_MORE: i32 = -1;
 
-/// The partitions by topic. `None` if the bytes are something else; members may write what they like.
+/// Reads an assignment. `None` if the bytes have another format, because members may write any bytes.
 pub fn read(bytes: &[u8]) -> Option<PartitionsByName> {
     read_with_more(bytes).map(|(partitions, _)| partitions)
 }
 
-/// The partitions by topic, and whether the assignor has added bytes of its own.
+/// Reads an assignment. Also returns whether the assignor has added user data.
 pub fn read_with_more(mut bytes: &[u8]) -> Option<(PartitionsByName, bool)> {
     let from = &mut bytes;
     from.try_get_i16().ok()?;
     Some((read_partitions(from)?, from.try_get_i32().is_ok_and(|length| length > 0)))
 }
 
-/// The topics that a member subscribes to. `None` if the bytes are something else.
+/// Reads the topics that a member subscribes to. `None` if the bytes have another format.
 pub fn read_subscription(bytes: &[u8]) -> Option<Vec<String>> {
     read_subscription_and_owned(bytes).map(|(topics, _)| topics)
 }
@@ -35,7 +35,7 @@ pub fn read_subscription_and_owned(mut bytes: &[u8]) -> Option<(Vec<String>, Par
     let from = &mut bytes;
     let version = from.try_get_i16().ok()?;
     let topics = (0..from.try_get_i32().ok()?).map(|_| read_name(from)).collect::<Option<_>>()?;
-    // Some clients name a later version than they write.
+    // Some clients state a later version than they write, so the owned partitions may be missing.
     let mut owned = || {
         let more = from.try_get_i32().ok().filter(|_| version > FIRST_VERSION)?;
         take(from, more.max(0) as usize).and_then(|_| read_partitions(from))
@@ -43,7 +43,7 @@ pub fn read_subscription_and_owned(mut bytes: &[u8]) -> Option<(Vec<String>, Par
     Some((topics, owned().unwrap_or_default()))
 }
 
-/// The partitions of a member.
+/// Encodes the assignment of a member.
 pub fn write(topics: &PartitionsByName) -> Vec<u8> {
     write_list(topics, |to, (name, partitions)| {
         put_string(to, name);
@@ -52,7 +52,7 @@ pub fn write(topics: &PartitionsByName) -> Vec<u8> {
     })
 }
 
-/// The topics that a member wants.
+/// Encodes the subscription of a member to these topics.
 pub fn write_subscription(topics: &[String]) -> Vec<u8> {
     write_list(topics, |to, name| put_string(to, name))
 }

@@ -42,7 +42,7 @@ pub fn request_of<R: Request>(
 /// Decodes a reply of another cluster, without its length. Returns its correlation id too.
 ///
 /// # Errors
-/// If it is invalid. Its counts are checked before any memory is taken for them.
+/// If the reply is invalid. Its counts are checked before any memory is allocated for them.
 pub fn checked_reply<R: Request>(version: i16, mut reply: Bytes) -> Result<(i32, R::Response), String> {
     let correlation = reply.try_get_i32().map_err(|error| error.to_string())?;
     if R::Response::header_version(version) > 0 {
@@ -55,7 +55,7 @@ pub fn checked_reply<R: Request>(version: i16, mut reply: Bytes) -> Result<(i32,
     Ok((correlation, R::Response::decode(&mut reply, version).map_err(|error| error.to_string())?))
 }
 
-/// Bytes from a broker.
+/// Collects the bytes from a broker, and splits them into replies.
 #[derive(Debug, Default)]
 pub struct Replies {
     received: BytesMut,
@@ -79,7 +79,7 @@ impl Replies {
     /// and version.
     ///
     /// # Errors
-    /// If it is invalid, or longer than its fields.
+    /// If the reply is invalid, or longer than its fields.
     pub fn next<R: Request>(&mut self, version: i16) -> Result<Option<(i32, R::Response)>, String> {
         let Some(mut reply) = self.next_frame() else { return Ok(None) };
         let invalid = |error: anyhow::Error| error.to_string();
@@ -109,7 +109,7 @@ mod tests {
         [&[R::KEY as u8, version as u8], &bytes[..]].concat()
     }
 
-    /// No bytes make the decoder panic, or take much memory.
+    /// No input may make the decoder panic, or allocate much memory.
     #[test]
     fn fuzz_replies() {
         let partition = PartitionData::default().with_records(Some(Bytes::from_static(b"batch")));

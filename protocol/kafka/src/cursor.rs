@@ -10,7 +10,7 @@ use uuid::Uuid;
 use crate::fields::{take, varint};
 use crate::shape::{MAX_ELEMENTS, MAX_STRING_BYTES};
 
-/// What a reply repeats of its request.
+/// The fields of a request's header that are needed to write the reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     /// The version of the request.
@@ -29,14 +29,15 @@ pub struct Topic<'a> {
 }
 
 impl Topic<'_> {
-    /// As `==`. The items of one list share their name, so a long one is not compared for each of them.
+    /// Like `==`, but compares the addresses of the names first. The items of one topic share its name, so a
+    /// long name is not compared again for each item.
     #[inline]
     pub fn is(&self, other: &Topic<'_>) -> bool {
         self.id == other.id && (std::ptr::eq(self.name, other.name) || self.name == other.name)
     }
 }
 
-/// The place in a request.
+/// The read position in a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Cursor<'a> {
     pub(crate) left: &'a [u8],
@@ -45,13 +46,13 @@ pub struct Cursor<'a> {
     pub(crate) is_flexible: bool,
     /// Topics have ids instead of names.
     pub(crate) has_ids: bool,
-    /// Tagged fields and empty lists are left to the library.
+    /// Whether to refuse tagged fields and empty lists. The crate `kafka-protocol` then decodes the request.
     pub(crate) is_strict: bool,
 }
 
 impl<'a> Cursor<'a> {
     /// Reads the header of a request without its length, if it has this kind and one of these versions.
-    /// Also returns the client's name for itself, which is empty if it has none.
+    /// Also returns the client id, which is empty if the request has none.
     #[inline]
     pub(crate) fn open(
         mut left: &'a [u8],
@@ -63,7 +64,7 @@ impl<'a> Cursor<'a> {
         if found != key || !versions.contains(&version) {
             return None;
         }
-        // The length of the client's name is never compact.
+        // The length of the client id is never compact.
         let mut from = Cursor { left, version, is_flexible: false, has_ids: false, is_strict: true };
         let (correlation, client) = (from.i32()?, from.text()?.unwrap_or_default());
         from.is_flexible = version >= flexible_from;
@@ -91,7 +92,7 @@ impl<'a> Cursor<'a> {
         self.left.try_get_i64().ok()
     }
 
-    /// A field that only these versions have. In the others, it has its default.
+    /// Reads a field that only these versions have. In other versions, returns the default.
     #[inline]
     pub(crate) fn in_versions<T>(
         &mut self,
@@ -112,7 +113,7 @@ impl<'a> Cursor<'a> {
         length.filter(|length| *length > 0 || !self.is_strict)
     }
 
-    /// The inner option is `None` for null.
+    /// Reads a string. The inner option is `None` for null.
     #[inline]
     pub(crate) fn text(&mut self) -> Option<Option<&'a str>> {
         let length = match self.is_flexible {
@@ -134,7 +135,7 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// Passes over the tagged fields at the end of a struct.
+    /// Skips the tagged fields at the end of a struct.
     #[inline]
     pub(crate) fn tags(&mut self) -> Option<()> {
         let count = if self.is_flexible { varint(&mut self.left)? } else { 0 };
@@ -149,7 +150,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// What a request says about one partition.
+/// The fields of a request for one partition.
 pub trait Item<'a>: Sized {
     /// Reads one item.
     fn read(topic: Topic<'a>, from: &mut Cursor<'a>) -> Option<Self>;
@@ -172,7 +173,7 @@ impl<'a, T: Item<'a> + Copy> Items<'a, T> {
         Items { from: *from, topics: 0, topic: Topic::default(), partitions: 0, item: PhantomData }
     }
 
-    /// Checks the whole list, which may have `most` items, and moves the cursor after it.
+    /// Checks the whole list, which may have at most `most` items, and moves the cursor after it.
     pub(crate) fn read(from: &mut Cursor<'a>, most: usize) -> Option<Items<'a, T>> {
         let topics = from.length().filter(|topics| *topics <= MAX_ELEMENTS)?;
         let all = Items { topics, ..Items::none(from) };
@@ -186,7 +187,7 @@ impl<'a, T: Item<'a> + Copy> Items<'a, T> {
         None
     }
 
-    /// The inner option is `None` after the last item.
+    /// Reads the next item. The inner option is `None` after the last one.
     #[inline]
     fn step(&mut self) -> Option<Option<T>> {
         while self.partitions == 0 {

@@ -19,12 +19,12 @@ const WITH_TOPIC_IDS: i16 = 13;
 /// The isolation level of a client that wants only committed records.
 pub const READ_COMMITTED: i8 = 1;
 
-/// A fetch, in the bytes in which it has arrived.
+/// A fetch request that borrows from the receive buffer.
 #[derive(Clone, Copy, Debug)]
 pub struct Fetch<'a> {
-    /// What the reply repeats.
+    /// The fields of the header that the reply needs.
     pub header: Header,
-    /// The client's name for itself; empty if it has none.
+    /// The client id; empty if the request has none.
     pub client: &'a str,
     /// How long the client waits for `min_bytes`.
     pub max_wait_ms: i32,
@@ -36,7 +36,7 @@ pub struct Fetch<'a> {
     pub is_committed: bool,
     /// The number of the client's fetch session, or 0.
     pub session: i32,
-    /// The number of the request in that session. 0 begins one; negative: there is none.
+    /// The epoch of the fetch session. 0 begins a session; a negative epoch means no session.
     pub epoch: i32,
     /// The partitions that the client reads. In a session, only those that have changed.
     pub partitions: Items<'a, Asked<'a>>,
@@ -57,7 +57,7 @@ pub struct Asked<'a> {
     pub leader_epoch: i32,
     /// The first wanted offset.
     pub offset: i64,
-    /// The most bytes.
+    /// The most bytes to return for this partition.
     pub max_bytes: i32,
 }
 
@@ -126,7 +126,7 @@ impl<'a> Item<'a> for Forgotten<'a> {
     }
 }
 
-/// What a reply says before its partitions.
+/// The fields of a fetch reply that come before its partitions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Summary {
     /// How long the client must pause.
@@ -137,7 +137,7 @@ pub struct Summary {
     pub session: i32,
 }
 
-/// What a reply says about one partition.
+/// The fields of a fetch reply for one partition.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Fetched<'a> {
     /// The partition's topic.
@@ -153,7 +153,7 @@ pub struct Fetched<'a> {
     /// The first offset that may be read.
     pub start_offset: i64,
     /// The aborted transactions in the batches: their producers, and their first offsets. `None` if the
-    /// client reads them as well.
+    /// client also reads aborted records.
     pub aborted: Option<&'a [(i64, i64)]>,
     /// The broker at which the client is to read instead (KIP-392).
     pub nearer: Option<i32>,
@@ -161,8 +161,8 @@ pub struct Fetched<'a> {
     pub bytes: usize,
 }
 
-/// Adds a reply without its batches. For each partition that has some, `gap` gets the place in `to` where
-/// they belong.
+/// Appends a reply without its batches. For each partition with batches, calls `gap` with the position in
+/// `to` where they belong.
 pub fn put_reply<'a>(
     to: &mut BytesMut,
     header: Header,
@@ -195,7 +195,7 @@ pub fn put_reply<'a>(
         if version >= 11 {
             reply.to.put_i32(fetched.nearer.unwrap_or(-1));
         }
-        // Without batches there are zero bytes. Clients refuse null.
+        // A partition without batches gets the length 0, because clients refuse null.
         reply.length(Some(fetched.bytes));
         if fetched.bytes > 0 {
             apart += fetched.bytes;

@@ -32,7 +32,7 @@ pub struct FetchedPartition {
     /// The first offset that may be read.
     pub start_offset: i64,
     /// The aborted transactions in the batches: their producers, and their first offsets. `None` if the
-    /// client reads them as well.
+    /// client also reads aborted records.
     pub aborted: Option<Vec<(i64, i64)>>,
     /// The batches.
     pub batches: Vec<Bytes>,

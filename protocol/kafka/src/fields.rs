@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut};
 
-/// The number of tagged fields, of which there are none.
+/// The count that is written for a struct without tagged fields.
 pub const NO_TAGS: u8 = 0;
 
 /// The longest varint, which holds 32 bits.
@@ -14,7 +14,7 @@ pub fn put_compact(to: &mut Vec<u8>, text: Option<&str>) {
     to.put_slice(text.unwrap_or_default().as_bytes());
 }
 
-/// The outer option is `None` if there is no valid string.
+/// Reads a compact string that may be null. The outer option is `None` if the string is invalid.
 pub fn compact(from: &mut &[u8]) -> Option<Option<String>> {
     Some(compact_str(from)?.map(str::to_owned))
 }
@@ -70,7 +70,7 @@ pub fn string(from: &mut &[u8]) -> Option<String> {
     optional(from)?
 }
 
-/// The outer option is `None` if there is no valid string.
+/// Reads a string that may be null. The outer option is `None` if the string is invalid.
 pub fn optional(from: &mut &[u8]) -> Option<Option<String>> {
     Some(optional_str(from)?.map(str::to_owned))
 }

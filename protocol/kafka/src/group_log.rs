@@ -13,7 +13,7 @@ pub struct Committed<Text = String> {
     pub topic: Uuid,
     /// The next offset to read.
     pub offset: i64,
-    /// The leader epoch of the last record before it; -1 if it is not known.
+    /// The leader epoch of the last record before `offset`; -1 if it is not known.
     pub leader_epoch: i32,
     /// The text that the client stores with the offset.
     pub metadata: Text,
@@ -66,7 +66,7 @@ pub struct Generation {
     pub protocol_type: String,
     /// The generation's number.
     pub number: i32,
-    /// How partitions are assigned.
+    /// The name of the assignor that the group uses.
     pub protocol: Option<String>,
     /// The member that assigns the partitions.
     pub leader: Option<String>,
@@ -83,13 +83,13 @@ pub struct StoredMember {
     pub id: String,
     /// The name that the member keeps over restarts, if it has one.
     pub instance: Option<String>,
-    /// The client's name for itself.
+    /// The client id of the member.
     pub client: String,
     /// The member's address.
     pub host: String,
     /// How long the member may take to join again, in milliseconds.
     pub rebalance_ms: i32,
-    /// How long the member may be silent, in milliseconds.
+    /// The session timeout: how long the member may send no heartbeat, in milliseconds.
     pub session_ms: i32,
     /// The member's subscription, in the format of its protocol.
     pub subscription: Vec<u8>,
@@ -97,7 +97,7 @@ pub struct StoredMember {
     pub assignment: Vec<u8>,
 }
 
-/// A record of the log. Without a value, an earlier one is deleted.
+/// A record of the group log. A record without a value (a tombstone) deletes the earlier one with its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Entry {
     /// A committed offset.
@@ -192,9 +192,9 @@ impl Entry {
 pub struct MemberInfo {
     /// The name that the member keeps over restarts, if it has one.
     pub instance: Option<String>,
-    /// Where the member runs, if it says so.
+    /// The member's rack, if it has stated one.
     pub rack: Option<String>,
-    /// The client's name for itself.
+    /// The client id of the member.
     pub client: String,
     /// The member's address.
     pub host: String,
@@ -204,9 +204,9 @@ pub struct MemberInfo {
     pub pattern: Option<String>,
     /// How long the member may take to give partitions back, in milliseconds.
     pub rebalance_ms: i32,
-    /// How the member wants the partitions to be assigned.
+    /// The name of the assignor that the member asks for.
     pub assignor: Option<String>,
-    /// The member speaks the classic protocol. It has no `assignor` then.
+    /// Set if the member uses the classic protocol. It has no `assignor` then.
     pub classic: Option<ClassicInfo>,
 }
 
@@ -217,14 +217,14 @@ pub struct MemberInfo {
 /// know.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClassicInfo {
-    /// How long the member may be silent, in milliseconds.
+    /// The session timeout: how long the member may send no heartbeat, in milliseconds.
     pub session_ms: i32,
     /// The names of the member's assignors, the best one first.
     pub protocols: Vec<String>,
 }
 
 impl ClassicInfo {
-    /// Names with a comma cannot be stored, and are left out.
+    /// Leaves out the names of assignors that contain a comma, because they cannot be stored.
     pub fn new<'a>(session_ms: i32, protocols: impl Iterator<Item = &'a str>) -> ClassicInfo {
         ClassicInfo {
             session_ms,
@@ -263,7 +263,8 @@ const GROUP_KEY: i16 = 2;
 const EPOCH_KEY: i16 = 3;
 const MEMBER_KEY: i16 = 5;
 const PARTITIONS_KEY: i16 = 8;
-/// Kafka has no such records: it writes pending offsets as parts of the transaction.
+/// The key version of a pending offset. Kafka has no such records: it writes pending offsets as parts of the
+/// transaction.
 const PENDING_KEY: i16 = 1000;
 /// The only version of the records of groups whose partitions the broker assigns.
 const FIRST_VERSION: i16 = 0;
@@ -499,7 +500,7 @@ fn decode_member(mut value: &[u8]) -> Option<MemberInfo> {
     (*value == [NO_TAGS]).then_some(member)
 }
 
-/// The member still has partitions that it must give back, or not.
+/// The states of a member: `UNREVOKED` while it has partitions that it must give back, otherwise `STABLE`.
 const UNREVOKED: i8 = 1;
 const STABLE: i8 = 0;
 

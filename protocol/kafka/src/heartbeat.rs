@@ -16,12 +16,12 @@ const FLEXIBLE: i16 = 4;
 /// ConsumerGroupHeartbeat, of which all versions are flexible.
 const CONSUMER_KEY: i16 = 68;
 
-/// A heartbeat, in the bytes in which it has arrived.
+/// A heartbeat request that borrows from the receive buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heartbeat<'a> {
-    /// What the reply repeats.
+    /// The fields of the header that the reply needs.
     pub header: Header,
-    /// The client's name for itself; empty if it has none.
+    /// The client id; empty if the request has none.
     pub client: &'a str,
     /// The members of the group assign the partitions. Otherwise the broker does (KIP-848).
     pub is_classic: bool,
@@ -37,7 +37,7 @@ pub struct Heartbeat<'a> {
 
 impl<'a> Heartbeat<'a> {
     /// Reads a request without its length. `None` if it is of another kind or invalid, if it has tagged
-    /// fields, or if the member says anything about its topics and partitions.
+    /// fields, or if the member sends its subscription, assignor or partitions.
     pub fn read(request: &'a [u8]) -> Option<Heartbeat<'a>> {
         Heartbeat::read_classic(request).or_else(|| Heartbeat::read_of_consumer(request))
     }
@@ -84,7 +84,7 @@ impl<'a> Heartbeat<'a> {
             reply.text(Some(self.member));
             reply.to.put_i32(self.generation);
             reply.to.put_i32(next_ms);
-            // Null: its partitions are as before.
+            // A null assignment: the member's partitions are unchanged.
             reply.to.put_i8(-1);
         }
         reply.finish(0);

@@ -1,8 +1,9 @@
 //! The requests that a broker can answer, and their replies.
 //!
 //! The decoders and encoders of `kafka-protocol` are generic, so each crate that calls them would compile all
-//! of them again. The functions here are not, so only this crate does. Those of administrative requests have
-//! `#[inline]` instead: their only user is `broker/kafka/`, which a release compiles for size.
+//! of them again. The functions here are not generic, so only this crate compiles them. The functions for
+//! administrative requests have `#[inline]` instead: their only user is `broker/kafka/`, which a release
+//! compiles for size.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::*;
@@ -35,8 +36,9 @@ pub trait ReplyBody {
     fn set_throttle_ms(&mut self, _version: i16, _pause_ms: i32) {}
 }
 
-/// The attribute decides which crate compiles the functions. A reply that states a pause is followed by the
-/// name of that field.
+/// Implements `RequestBody` and `ReplyBody` for pairs of a request and its reply. The inline attribute
+/// decides which crate compiles the functions. If a reply has a throttle time, the name of that field follows
+/// it.
 macro_rules! kinds {
     (#[$inline:meta] $($request:ident => $reply:ident $(. $throttle:ident)?,)*) => {$(
         impl RequestBody for $request {

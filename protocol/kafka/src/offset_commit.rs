@@ -13,16 +13,16 @@ const KEY: i16 = 8;
 /// From this version on, lengths are compact, and there are tagged fields.
 const FLEXIBLE: i16 = 8;
 
-/// A commit, in the bytes in which it has arrived.
+/// An offset commit request that borrows from the receive buffer.
 #[derive(Clone, Copy, Debug)]
 pub struct OffsetCommit<'a> {
-    /// What the reply repeats.
+    /// The fields of the header that the reply needs.
     pub header: Header,
-    /// The client's name for itself; empty if it has none.
+    /// The client id; empty if the request has none.
     pub client: &'a str,
     /// The name of the group.
     pub group: &'a str,
-    /// The id of the member; empty if the client is none.
+    /// The id of the member; empty if the client is not a member.
     pub member: &'a str,
     /// The name that the member keeps over restarts.
     pub instance: Option<&'a str>,
@@ -41,7 +41,7 @@ pub struct Offset<'a> {
     pub partition: i32,
     /// The offset.
     pub offset: i64,
-    /// The leader epoch of the last record before it; -1 if it is not known.
+    /// The leader epoch of the last record before `offset`; -1 if it is not known.
     pub leader_epoch: i32,
     /// The text that the client stores with the offset.
     pub metadata: &'a str,
@@ -60,7 +60,7 @@ impl<'a> OffsetCommit<'a> {
         Some(OffsetCommit { header, client, group, member, instance, generation, offsets })
     }
 
-    /// Adds a whole reply. All partitions have Kafka's number of an error, or 0.
+    /// Appends a whole reply. Every partition gets `error`, which is a Kafka error code or 0.
     pub fn put_reply(&self, to: &mut BytesMut, error: i16) {
         let mut reply = Writer::begin(to, self.header, FLEXIBLE);
         if self.header.version >= 3 {

@@ -10,21 +10,21 @@ use crate::fields::take;
 use crate::writer::Writer;
 
 const KEY: i16 = 0;
-/// Later versions name topics by their ids.
+/// The versions that are read in place. Later versions name topics by their ids.
 const VERSIONS: std::ops::RangeInclusive<i16> = 3..=12;
 /// From this version on, lengths are compact, and there are tagged fields.
 const FLEXIBLE: i16 = 9;
 /// The most partitions of a request.
 pub const MAX_PARTITIONS: usize = 1_024;
 
-/// A produce, in the bytes in which it has arrived.
+/// A produce request that borrows from the receive buffer.
 #[derive(Clone, Copy, Debug)]
 pub struct Produce<'a> {
     /// The version of the request.
     pub version: i16,
     /// The correlation id: the client's number for the request.
     pub correlation: i32,
-    /// The client's name for itself; empty if it has none.
+    /// The client id; empty if the request has none.
     pub client: &'a str,
     /// The producer's transactional id.
     pub transaction: Option<&'a str>,
@@ -95,7 +95,7 @@ pub fn put_reply<'a>(
     (version, correlation): (i16, i32),
     acked: impl Iterator<Item = Acked<'a>> + Clone,
 ) {
-    // Without errors of single records, and without a message.
+    // The fields for the errors of single records and for the error message, both empty.
     let no_errors: &[u8] = match version {
         FLEXIBLE.. => &[1, 0],
         8 => &[0, 0, 0, 0, 0xff, 0xff],
@@ -104,7 +104,7 @@ pub fn put_reply<'a>(
     let mut reply = Writer::begin(to, Header { version, correlation }, FLEXIBLE);
     let topic_of = |acked: &Acked<'a>| Topic { name: acked.topic, ..Topic::default() };
     reply.by_topic(acked, topic_of, |reply, Acked { partition, base_offset, start_offset, .. }| {
-        // The error is 0, and the time of the append is not named.
+        // The error code is 0, and the log append time is -1 (not set).
         let mut fixed = [0xff; 30];
         fixed[..4].copy_from_slice(&partition.to_be_bytes());
         fixed[4..6].fill(0);

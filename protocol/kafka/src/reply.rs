@@ -26,7 +26,7 @@ pub fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-/// Adds the header of a reply. A flexible one has tagged fields, of which there are none.
+/// Appends the header of a reply. A flexible header ends with an empty list of tagged fields.
 pub(crate) fn put_header(frame: &mut BytesMut, correlation: i32, is_flexible: bool) {
     frame.put_i32(correlation);
     if is_flexible {

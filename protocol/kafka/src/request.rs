@@ -7,7 +7,7 @@ use crate::fields::varint;
 use crate::kinds::RequestBody;
 use crate::shape::{Shape, ShapeError, after_tags, find};
 
-/// The length of a request comes first, and is not a part of it.
+/// The size of the length prefix of a request. The length does not count the prefix.
 pub const LENGTH_BYTES: usize = 4;
 
 /// A request, whose lengths and counts are checked.
@@ -19,7 +19,7 @@ pub struct Request {
     pub version: i16,
     /// The correlation id: the client's number for the request. The reply repeats it.
     pub correlation: i32,
-    /// The client's name for itself.
+    /// The client id.
     pub client: Option<StrBytes>,
     pub(crate) body: Bytes,
 }
@@ -36,16 +36,16 @@ pub enum RequestError {
         version: i16,
         /// The client's number for the request.
         correlation: i32,
-        /// The client's name for itself.
+        /// The client id.
         client: Option<String>,
     },
-    /// The lengths in the request do not fit.
+    /// The lengths or counts in the request are invalid.
     #[error(transparent)]
     Shape(#[from] ShapeError),
     /// A field is invalid.
     #[error("the request cannot be read: {0}")]
     Field(String),
-    /// The reply has no form in this version.
+    /// The reply cannot be encoded in this version.
     #[error("the reply cannot be written: {0}")]
     Reply(String),
 }
@@ -54,7 +54,7 @@ impl Request {
     /// Reads a request without its length.
     ///
     /// # Errors
-    /// [`RequestError`], if it must not be decoded.
+    /// [`RequestError`], if the request is unknown or invalid.
     pub fn read(mut bytes: Bytes) -> Result<Request, RequestError> {
         if bytes.len() < 8 {
             return Err(ShapeError::TooShort.into());
@@ -98,7 +98,7 @@ fn invalid_field(error: anyhow::Error) -> RequestError {
     RequestError::Field(error.to_string())
 }
 
-/// Reads the client's name. Its length is never compact.
+/// Reads the client id. Its length is never compact.
 fn read_name(bytes: &mut Bytes) -> Result<Option<StrBytes>, RequestError> {
     if bytes.len() < 2 {
         return Err(ShapeError::TooShort.into());
@@ -113,7 +113,7 @@ fn read_name(bytes: &mut Bytes) -> Result<Option<StrBytes>, RequestError> {
     })
 }
 
-/// Reads the rest of the header: the client's name, and perhaps tagged fields.
+/// Reads the rest of the header: the client id, and perhaps tagged fields.
 fn read_client(bytes: &mut Bytes, shape: Shape) -> Result<Option<StrBytes>, RequestError> {
     let client = read_name(bytes)?;
     if shape.is_flexible() {

@@ -28,7 +28,7 @@ pub struct ScheduleRequest {
 pub struct SourceSchedule {
     /// The start and the high watermark of the schedule log.
     pub range: (i64, i64),
-    /// The ends of the log of records and of the schedule log. All moved records are before them.
+    /// The ends of the log of records and of the schedule log. All moved records are before these ends.
     pub ends: (i64, i64),
     /// Which records are moved, as the state log has it.
     pub progress: Bytes,
@@ -36,10 +36,10 @@ pub struct SourceSchedule {
     pub batches: Bytes,
 }
 
-/// `None`: the partition has no schedule log. The error is Kafka's number.
+/// The answer for one partition. `None`: it has no schedule log. The error is a Kafka error code.
 pub type Answer = Result<Option<SourceSchedule>, i16>;
 
-/// The field of a request.
+/// Encodes the tagged field of a request.
 pub fn encode_requests(all: impl Iterator<Item = ScheduleRequest>) -> Bytes {
     let mut field = BytesMut::new();
     for ScheduleRequest { partition: (topic, partition), leader_epoch, from } in all {
@@ -63,7 +63,7 @@ pub fn decode_requests(field: Bytes) -> Option<Vec<ScheduleRequest>> {
     })
 }
 
-/// The field of a reply.
+/// Encodes the tagged field of a reply.
 pub fn encode_answers(all: &[Answer]) -> Bytes {
     let mut field = BytesMut::new();
     for answer in all {

@@ -4,8 +4,8 @@
 //! - Every count is at most the number of bytes that follow it.
 //! - A request has at most [`MAX_ELEMENTS`] elements in all its arrays, because an element may take a
 //!   hundred times as much memory as bytes.
-//! - A tagged field that a decoder knows has the length that it says. The decoder ignores that length, so it
-//!   would otherwise go on at another place than this check.
+//! - A tagged field that a decoder knows has the length that it states. The decoder ignores that length, so
+//!   it would otherwise continue at another position than this check.
 //!
 //! Tested by `a_count_that_no_bytes_follow_is_refused` and
 //! `a_known_tagged_field_has_the_length_that_it_says`.
@@ -16,7 +16,7 @@
 use crate::fields::varint;
 use crate::shapes::{REPLIES, SHAPES};
 
-/// The most elements of all arrays in a request. One for each partition of the largest node is allowed.
+/// The most elements of all arrays in a request. This allows one for each partition of the largest node.
 pub const MAX_ELEMENTS: usize = 200_000;
 
 /// The most elements of all lists in a reply, in which each partition has a few lists of nodes.
@@ -52,7 +52,7 @@ pub enum ShapeError {
     /// A string is too long. Older versions could not have it.
     #[error("a string has {0} bytes; the most are {MAX_STRING_BYTES}")]
     LongString(usize),
-    /// A tagged field is longer or shorter than it says.
+    /// A tagged field is longer or shorter than its stated length.
     #[error("a tagged field does not have the length that it says")]
     TagLength,
     /// The request's arrays are too long.
@@ -65,7 +65,7 @@ pub fn find(key: i16, version: i16) -> Option<Shape> {
     find_in(SHAPES, key, version)
 }
 
-/// Checks a reply without its header. `None`: no mirror reads such replies.
+/// Checks a reply without its header. `None` if its shape is not known, because no mirror reads it.
 pub(crate) fn check_reply(key: i16, version: i16, body: &[u8]) -> Option<Result<(), ShapeError>> {
     let fields = find_in(REPLIES, key, version)?.fields;
     Some(Walk { left: body, elements_left: MAX_REPLY_ELEMENTS }.fields(fields.as_bytes()))
@@ -86,7 +86,7 @@ impl Shape {
     /// Checks a request without its header.
     ///
     /// # Errors
-    /// [`ShapeError`], if it must not be decoded.
+    /// [`ShapeError`], if the request is not safe to decode.
     pub fn check(&self, body: &[u8]) -> Result<(), ShapeError> {
         let mut walk = Walk { left: body, elements_left: MAX_ELEMENTS };
         walk.fields(self.fields.as_bytes())
@@ -155,7 +155,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// Each element has at least one byte.
+    /// Checks the count of an array, and subtracts it from the limit. Each element needs at least one byte.
     fn count(&mut self, count: usize) -> Result<(), ShapeError> {
         if count > self.left.len() {
             return Err(ShapeError::TooShort);

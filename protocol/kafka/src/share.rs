@@ -26,7 +26,7 @@ pub struct ShareRequest {
     pub member: String,
     /// The number of the request in its session. 0 opens the session, and -1 closes it.
     pub epoch: i32,
-    /// What a fetch wants.
+    /// The limits of a ShareFetch. `None` for a ShareAcknowledge.
     pub limits: Option<Limits>,
     /// A fetch adds these partitions to the session.
     pub partitions: Vec<(Partition, Vec<Acknowledgement>)>,
@@ -34,7 +34,7 @@ pub struct ShareRequest {
     pub forgotten: Vec<Partition>,
 }
 
-/// What a fetch wants.
+/// The limits of a ShareFetch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
     /// How long the fetch may wait for a record.
@@ -50,12 +50,12 @@ pub struct Limits {
 pub struct Acknowledgement {
     /// The offsets of the records.
     pub offsets: RangeInclusive<i64>,
-    /// One for all, or one for each: 0 gap, 1 accept, 2 release, 3 reject, 4 renew.
+    /// One type for all offsets, or one for each offset: 0 gap, 1 accept, 2 release, 3 reject, 4 renew.
     pub types: Vec<i8>,
 }
 
 impl ShareRequest {
-    /// `None` if a field is invalid.
+    /// Decodes the body of a request. `None` if a field is invalid.
     pub fn of(request: &Request) -> Option<ShareRequest> {
         let (left, version) = (&request.body[..], request.version);
         let from = &mut Cursor { left, version, is_flexible: true, has_ids: true, is_strict: false };
@@ -63,7 +63,7 @@ impl ShareRequest {
         let (group, member, epoch) = (text()?, text()?, from.i32()?);
         let is_fetch = request.key == ApiKey::ShareFetch as i16;
         let limits = if is_fetch { Some(read_limits(from)?) } else { None };
-        // The types of the acknowledgements say whether a request renews locks.
+        // The flag is ignored: the types of the acknowledgements show whether a request renews locks.
         let _renews = from.in_versions(WITH_RENEWAL.., 0, Cursor::i8)?;
         let partitions = by_topic(from, |from, topic| {
             let read = ((topic, from.i32()?), list(from, read_acknowledgement)?);
@@ -78,7 +78,7 @@ impl ShareRequest {
 fn read_limits(from: &mut Cursor<'_>) -> Option<Limits> {
     let (wait_ms, _least_bytes, bytes) = (from.i32()?, from.i32()?, from.i32()?);
     let (records, _batch_size) = (from.i32()?, from.i32()?);
-    // One mode allows more records than that, and the other does not. This broker never gives more.
+    // The acquire mode is ignored. One mode allows more than `records`, but this broker never returns more.
     let _mode = from.in_versions(WITH_RENEWAL.., 0, Cursor::i8)?;
     Some(Limits { wait_ms, bytes, records })
 }
@@ -107,7 +107,7 @@ fn by_topic<'a, T>(
 /// Kafka's number of an error and its message; 0 and `None` if there is none.
 pub type Error<'a> = (i16, Option<&'a str>);
 
-/// What a reply says before its partitions.
+/// The fields of a reply that come before its partitions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Summary<'a> {
     /// For how long the client is over its quota.
@@ -118,7 +118,7 @@ pub struct Summary<'a> {
     pub lock_ms: i32,
 }
 
-/// What a reply says about a partition.
+/// The fields of a reply for one partition.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Answered<'a> {
     /// The partition.
@@ -129,7 +129,7 @@ pub struct Answered<'a> {
     pub fetch_error: Error<'a>,
     /// The batches.
     pub batches: &'a [Bytes],
-    /// The offsets that the member has now, and the number of their delivery.
+    /// The offsets that the member has acquired, with their delivery counts.
     pub acquired: &'a [(RangeInclusive<i64>, i16)],
 }
 
@@ -156,7 +156,7 @@ pub fn encode_reply(
             put_error(reply, one.fetch_error);
         }
         put_error(reply, one.acknowledge_error);
-        // No other leader, and no epoch of it.
+        // The id and the epoch of the current leader are both -1: the client is not redirected.
         reply.to.put_i64(-1);
         reply.end_struct();
         if is_fetch {
@@ -214,7 +214,7 @@ pub struct PartitionOffsets {
     pub start: i64,
     /// The epoch of the partition's leader.
     pub leader_epoch: i32,
-    /// The offsets that are not done.
+    /// The number of offsets that are not done.
     pub lag: i64,
     /// Kafka's number of an error; 0 if there is none.
     pub error: i16,

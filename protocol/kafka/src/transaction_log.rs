@@ -10,14 +10,14 @@ use crate::fields::*;
 /// The version of the key, and of the value without tagged fields.
 const VERSION: i16 = 0;
 
-/// What a producer with a transactional id does now.
+/// The state of a producer's transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// The producer has no transaction yet.
     Empty,
     /// The producer writes records.
     Ongoing,
-    /// The outcome is decided: commit, or abort. Not every partition has its marker.
+    /// The outcome is decided: `true` for commit, `false` for abort. Not every partition has its marker yet.
     Ending(bool),
     /// Every partition has its marker.
     Ended(bool),
@@ -68,7 +68,7 @@ impl Phase {
         PHASES.into_iter().find(|phase| phase.number() == number)
     }
 
-    /// Kafka's name.
+    /// Kafka's name for this phase.
     pub fn name(self) -> &'static str {
         match self {
             Phase::Empty => "Empty",

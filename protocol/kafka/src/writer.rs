@@ -7,7 +7,7 @@ use crate::fields::{NO_TAGS, put_varint};
 use crate::reply::put_header;
 use crate::request::LENGTH_BYTES;
 
-/// One reply.
+/// Writes one reply.
 pub(crate) struct Writer<'a> {
     pub to: &'a mut BytesMut,
     /// Lengths are compact, and there are tagged fields.
@@ -44,7 +44,7 @@ impl<'a> Writer<'a> {
         self.to.put_slice(text.unwrap_or_default().as_bytes());
     }
 
-    /// There are no tagged fields.
+    /// Ends a struct. In a flexible version, this writes an empty list of tagged fields.
     #[inline]
     pub fn end_struct(&mut self) {
         if self.is_flexible {
@@ -52,7 +52,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// A list of topics, each with a struct for each of its items. Neighbours with one topic share it.
+    /// Writes a list of topics, each with a struct for each of its items. Consecutive items of the same topic
+    /// share one entry of the list.
     #[inline]
     pub fn by_topic<'t, T>(
         &mut self,
@@ -82,7 +83,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Ends the reply, and writes its length. `apart` of its bytes are not in the buffer.
+    /// Ends the reply, and writes its length. `apart` is the number of its bytes that are not in the buffer.
     #[inline]
     pub fn finish(mut self, apart: usize) {
         self.end_struct();

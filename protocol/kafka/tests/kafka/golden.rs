@@ -13,7 +13,7 @@ use ringlog_kafka::{Uuid, assignment, reply, transaction_log};
 
 use crate::common::{golden, is_of_library, with_kinds};
 
-/// The number of every request and reply.
+/// The correlation id of every request and reply.
 const CORRELATION: i32 = 77;
 
 /// Decodes a request and encodes it again.
@@ -113,7 +113,7 @@ fn fetched_batches_have_kafkas_bytes() {
                 aborted: partition
                     .aborted_transactions
                     .map(|aborted| aborted.iter().map(|one| (one.producer_id.0, one.first_offset)).collect()),
-                // More than one, as from a log.
+                // The bytes are split into several slices, as they are when they come from a log.
                 batches: partition
                     .records
                     .expect("no null")
@@ -130,7 +130,7 @@ fn fetched_batches_have_kafkas_bytes() {
     }
 }
 
-/// A test of the broker compares this page with the versions that it answers.
+/// A test of the broker compares `docs/kafka.md` with the versions that the broker supports.
 #[test]
 fn every_version_that_the_page_names_is_compared() {
     let page = include_str!("../../../../docs/kafka.md");
@@ -146,7 +146,7 @@ fn every_version_that_the_page_names_is_compared() {
     }
     for kind in ["request", "reply", "fetched"] {
         let is_compared = |(name, _): &(&str, i16)| kind != "fetched" || *name == "Fetch";
-        // Each is there twice: with all values, and with null where it is allowed.
+        // Each version occurs twice: with all values set, and with null where it is allowed.
         let twice = named.iter().copied().filter(is_compared).flat_map(|version| [version; 2]);
         let compared = golden(kind).map(|(name, version, _)| (name, version));
         assert_eq!(compared.collect::<Vec<_>>(), twice.collect::<Vec<_>>(), "{kind}");

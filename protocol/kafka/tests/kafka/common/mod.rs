@@ -1,4 +1,4 @@
-//! What Kafka's own classes have written, and the kinds of requests.
+//! The bytes that Kafka's own classes have written, and the list of request kinds.
 
 use bytes::Bytes;
 

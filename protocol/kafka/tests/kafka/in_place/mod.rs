@@ -41,7 +41,7 @@ fn fuzz(name: &'static str, seeds: impl Iterator<Item = Vec<u8>>, compare: fn(&[
     Target::new(name).seeds(seeds).run(|bytes| compare(bytes).ok_or(DECLINED.to_owned()));
 }
 
-/// What the library finds in a request that was read in place.
+/// Decodes, with the library, a request that was read in place.
 fn decoded<T: RequestBody>(bytes: &[u8], kind: ApiKey, header: Header, client: &str) -> T {
     let request = Request::read(Bytes::copy_from_slice(bytes)).expect("the header is valid");
     assert_eq!(request.key, kind as i16);
@@ -202,7 +202,7 @@ fn fuzz_commits_in_place() {
     });
 }
 
-/// The library can be compared only in version 1.
+/// The result is compared with the library only for version 1.
 #[test]
 fn fuzz_share_requests() {
     let is_share = |name: &str| ["ShareFetch", "ShareAcknowledge"].contains(&name);
