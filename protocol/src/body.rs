@@ -74,8 +74,8 @@ pub(crate) const fn padding(archive_bytes: usize) -> usize {
     archive_bytes.next_multiple_of(WORD_BYTES) - archive_bytes
 }
 
-/// Always inlined: otherwise changes elsewhere decide about that, and a call costs 40 instructions for each
-/// ack.
+/// Validates a body, and returns its archive without a copy. Always inlined: otherwise unrelated changes
+/// decide whether the compiler inlines it, and a call costs 40 instructions for each ack.
 #[inline(always)]
 pub(crate) fn access<T: Body>(kind: Kind, body: &[u8]) -> Result<&T::Archived, FrameError> {
     if !T::KINDS.contains(&kind) {

@@ -23,7 +23,7 @@ use crate::batch::{BatchHeader, Compression, RecordIter, RecordsError, Walked, r
 /// Why a section could not be compressed or decompressed.
 #[derive(Debug, Error)]
 pub enum CodecError {
-    /// The codec failed. The section is corrupt, or has another format than the batch says.
+    /// The codec failed. The section is corrupt, or has another format than the batch states.
     #[error("{codec}: {source}", codec = codec.name())]
     Codec {
         /// The codec.
@@ -159,7 +159,8 @@ fn check_within(
     packed: &[u8],
     (limit, window_log): (usize, u32),
 ) -> Result<(Walked, usize), RecordsError> {
-    // Kafka's Java reader accepts only independent blocks. With others, it would stop at this batch forever.
+    // Kafka's Java reader accepts only independent blocks. With linked blocks, it would stop at this batch
+    // forever.
     if codec == Compression::Lz4 && packed.get(LZ4_FLAGS_AT).is_some_and(|flags| flags & LZ4_INDEPENDENT == 0)
     {
         return Err(RecordsError::Packed("lz4: the blocks must not depend on each other".to_owned()));
@@ -197,8 +198,8 @@ fn reader<'a>(
     })
 }
 
-/// Borrows the thread's context of zstd. A new one asks the CPU for its features, which in a virtual machine
-/// takes a third of the time to decompress 64 KiB.
+/// Borrows the thread's zstd context. Creating a context asks the CPU for its features. In a virtual machine,
+/// that takes a third of the time to decompress 64 KiB.
 struct ZstdContext(Option<DCtx<'static>>);
 
 thread_local! {
@@ -302,7 +303,7 @@ fn gzip(section: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 fn lz4(section: &[u8]) -> io::Result<Vec<u8>> {
-    // See `check_compressed`.
+    // The blocks are independent, because Kafka's Java reader accepts no others.
     let info = FrameInfo::new().block_mode(BlockMode::Independent).block_size(BlockSize::Max64KB);
     let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
     encoder.write_all(section)?;
@@ -541,7 +542,7 @@ mod tests {
         }
     }
 
-    /// Some packages for JavaScript write such frames.
+    /// Some JavaScript packages write lz4 frames with linked blocks.
     #[test]
     fn lz4_blocks_that_kafkas_clients_cannot_read_are_refused() {
         let (header, section) = records(3);
@@ -586,7 +587,7 @@ mod tests {
 
     #[test]
     fn fuzz_packed() {
-        /// Small, so that each case is fast.
+        /// The limit is small, so that each case is fast.
         const LIMIT: usize = 1 << 16;
         for codec in CODECS {
             let (header, section) = records(40);

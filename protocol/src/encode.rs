@@ -66,7 +66,7 @@ pub fn encode_with_payload<T: FixedBody>(
 /// Like [`encode_with_payload`], but appends to a buffer that may already have other frames.
 ///
 /// # Panics Like [`encode_with_payload`].
-// Callers have a constant kind, so the checks cost nothing then.
+// Callers pass a constant kind, so the compiler removes the checks after inlining.
 #[inline]
 pub fn encode_into<T: FixedBody>(
     out: &mut BytesMut,

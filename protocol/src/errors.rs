@@ -1,4 +1,4 @@
-//! The errors on the wire: a code, whether the same request may succeed later, and a message for people.
+//! The errors on the wire: a code, whether the same request may succeed later, and a human-readable message.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -66,7 +66,7 @@ codes! {
     InvalidPartitionCount = 14, false, "invalid_partition_count";
     /// An unknown configuration key, or a value that does not fit it.
     InvalidConfig = 15, false, "invalid_config";
-    /// The cluster cannot be changed like this now.
+    /// The current state of the cluster does not allow this change.
     InvalidClusterChange = 16, false, "invalid_cluster_change";
     /// The handle was never opened on this connection, or was closed.
     UnknownHandle = 20, false, "unknown_handle";
@@ -109,7 +109,7 @@ codes! {
     ShuttingDown = 44, true, "shutting_down";
     /// Another node leads the partition; nothing was done. Ask for the metadata again.
     NotLeader = 45, true, "not_leader";
-    /// Fewer replicas are in sync than the topic's `min.insync.replicas`; nothing was appended.
+    /// The partition has fewer in-sync replicas than the topic's `min.insync.replicas`; nothing was appended.
     NotEnoughReplicas = 46, true, "not_enough_replicas";
     /// The node has stopped leading the partition before the batch was committed. The new leader may have it
     /// or not.
@@ -132,8 +132,8 @@ codes! {
     InvalidTransaction = 63, false, "invalid_transaction";
     /// The log does not end at the offset where the batch must be; nothing was appended.
     OtherLogEnd = 64, false, "other_log_end";
-    /// A transaction that has not ended has an offset that the group may commit. Readers wait for its end,
-    /// because they would otherwise read the same records again.
+    /// An open transaction has a pending offset for the group. Readers wait until it ends, because they would
+    /// otherwise read the same records again.
     UnstableOffsets = 65, true, "unstable_offsets";
     /// The client has not authenticated, or its authentication has expired. The connection is closed.
     AuthenticationRequired = 66, false, "authentication_required";
@@ -162,9 +162,9 @@ impl std::fmt::Display for ErrorCode {
 pub struct ErrorReply {
     /// [`ErrorCode::number`].
     pub code: u16,
-    /// Whether the same request may succeed later. It is also here for receivers that do not know the code.
+    /// Whether the same request may succeed later. The flag is for receivers that do not know the code.
     pub retryable: bool,
-    /// A message for people, at most [`MAX_ERROR_MESSAGE`] bytes.
+    /// A human-readable message of at most [`MAX_ERROR_MESSAGE`] bytes.
     pub message: String,
 }
 

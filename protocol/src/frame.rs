@@ -26,14 +26,15 @@ const HANDLE: usize = 12;
 /// offset.
 pub const AT_BASE_OFFSET: u8 = 0x80;
 
-/// In the flags of a `Subscribe`: only records whose transaction is committed, or that belong to none.
+/// In the flags of a `Subscribe`: deliver only records that are committed or belong to no transaction.
 pub const COMMITTED: u8 = 0x01;
 
-/// In the flags of a `Work`: the worker is refused if the queue has a consumer, and keeps later ones out.
+/// In the flags of a `Work`: the worker is exclusive. It is refused if the queue has a consumer, and later
+/// consumers are refused.
 pub const SOLE: u8 = 0x01;
 
-/// In the flags of a `Work`: the worker does not count as a consumer of the queue. In those of a `Settle`: it
-/// stops being one, and gets no further records.
+/// In the flags of a `Work`: the worker does not count as a consumer of the queue. In the flags of a
+/// `Settle`: the worker stops being a consumer, and gets no further records.
 pub const GUEST: u8 = 0x02;
 
 /// The header of a frame.

@@ -7,7 +7,7 @@ pub const DELIVER_AT: &str = "deliver-at";
 /// leader has moved.
 pub const SCHEDULED: &str = "__scheduled";
 
-/// The topic of the record for which a dead letter stands, as in Kafka (KIP-1191).
+/// The topic of the original record of a dead letter, as in Kafka (KIP-1191).
 pub const DEAD_TOPIC: &str = "__dlq.errors.topic";
 /// The dead record's partition.
 pub const DEAD_PARTITION: &str = "__dlq.errors.partition";
@@ -19,7 +19,8 @@ pub const DEAD_GROUP: &str = "__dlq.errors.group";
 pub const DEAD_DELIVERIES: &str = "__dlq.errors.delivery.count";
 /// Why the record is dead.
 pub const DEAD_MESSAGE: &str = "__dlq.errors.message";
-/// The id of the topic of a dead record, which Kafka does not have. A later topic of that name has another.
+/// The id of a dead record's topic; Kafka has no such header. A later topic with the same name has another
+/// id.
 pub const DEAD_TOPIC_ID: &str = "__dlq.topic.id";
 
 /// The [`DEAD_MESSAGE`] of a record whose time to live has passed.

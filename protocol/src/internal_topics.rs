@@ -19,18 +19,18 @@ pub const MQTT_RETAINED_TOPIC: &str = "__mqtt_retained";
 /// The sessions of MQTT.
 pub const MQTT_SESSIONS_TOPIC: &str = "__mqtt_sessions";
 
-/// Whether gateways alone write to a topic.
+/// Whether only gateways write to a topic.
 pub fn is_of_gateways(topic: &str) -> bool {
     [AMQP_DEAD_TOPIC, AMQP_REPLIES_TOPIC, MQTT_RETAINED_TOPIC, MQTT_SESSIONS_TOPIC].contains(&topic)
 }
 
-/// Whether the broker alone writes to a topic.
+/// Whether only the broker writes to a topic.
 pub fn is_internal(topic: &str) -> bool {
     [GROUPS_TOPIC, TRANSACTIONS_TOPIC, AUDIT_TOPIC].contains(&topic)
 }
 
-/// The partition of such a topic that has a group or a transaction. Kafka's tools must find it, so it is
-/// chosen as in Kafka: by the hash of a Java string, without its sign.
+/// The partition of an internal topic that stores a group or a transactional id. Kafka's tools must find it,
+/// so it is chosen as in Kafka: by the hash of a Java string, without its sign.
 pub fn partition_of(name: &str, partitions: u32) -> u32 {
     let hash = name.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
     (hash & i32::MAX) as u32 % partitions

@@ -36,13 +36,13 @@ kinds! {
     Ping = 0x05,
     /// Asks for the nodes of the cluster, and for the replicas of a topic.
     DescribeCluster = 0x06,
-    /// Changes the cluster: drains, empties and removes nodes, moves partitions, elects leaders.
+    /// Changes the cluster: drains, decommissions and removes nodes, moves partitions, elects leaders.
     ChangeCluster = 0x07,
     /// Asks a node for its replicas of a topic.
     DescribeReplicas = 0x08,
     /// Changes settings of a topic.
     AlterTopic = 0x09,
-    /// Asks about a consumer group, or for one of its members.
+    /// Asks about a consumer group, or acts for one of its members.
     Group = 0x0A,
     /// Takes a transactional id over, or ends its transaction.
     Transaction = 0x0B,

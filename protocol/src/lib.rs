@@ -51,22 +51,22 @@ pub use schema_id::schema_id;
 
 /// The protocol version that [`Hello::new`](messages::Hello::new) offers.
 pub const PROTOCOL_VERSION: u16 = 4;
-/// The newest version, which has `Remote`. It has changed no earlier message.
+/// The newest version, which has `Remote`. Earlier messages are unchanged.
 pub const REMOTE_VERSION: u16 = 10;
-/// The first version with `OpenNear` and `Mirror`. It has changed no earlier message.
+/// The first version with `OpenNear` and `Mirror`. Earlier messages are unchanged.
 pub const SITES_VERSION: u16 = 9;
-/// The first version with `Operate`. It has changed no earlier message.
+/// The first version with `Operate`. Earlier messages are unchanged.
 pub const OPERATE_VERSION: u16 = 8;
-/// The first version with queues. It has changed no earlier message.
+/// The first version with queues. Earlier messages are unchanged.
 pub const QUEUES_VERSION: u16 = 7;
 /// From this version on, the body of `Group` is a [`MemberRequest`](messages::MemberRequest).
 pub const MEMBERS_VERSION: u16 = 6;
 /// The first version in which a broker states the pauses of a quota, with a `PingReply` for request 0. A
-/// client that expects these frames must offer it by itself.
+/// client that expects these frames must offer this version explicitly.
 pub const PAUSES_VERSION: u16 = 5;
-/// The first version with `DescribeHealth`. It has changed no earlier message.
+/// The first version with `DescribeHealth`. Earlier messages are unchanged.
 pub const HEALTH_VERSION: u16 = 4;
-/// The first version with authentication, users, ACLs and quotas. It has changed no earlier message.
+/// The first version with authentication, users, ACLs and quotas. Earlier messages are unchanged.
 pub const SECURITY_VERSION: u16 = 3;
 /// The oldest protocol version that this broker supports. The messages of that version have not changed.
 pub const PROTOCOL_VERSION_MIN: u16 = 1;

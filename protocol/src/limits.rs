@@ -22,7 +22,8 @@ pub const MAX_UNPACKED_BYTES: usize = 256 << 20;
 pub const UNPACKED_RECORD_BYTES: usize = 160;
 /// The memory that is counted for one header of a record, without its name.
 pub const UNPACKED_HEADER_BYTES: usize = 64;
-/// A byte that is not UTF-8 becomes a replacement character of three bytes.
+/// The memory that is counted for each byte of a header's name. A byte that is not UTF-8 becomes a
+/// replacement character of three bytes.
 pub const UNPACKED_NAME_FACTOR: usize = 3;
 /// The longest topic name (Kafka's rule).
 pub const MAX_TOPIC_NAME: usize = 249;
@@ -36,7 +37,7 @@ pub const MAX_SUBSCRIPTIONS: usize = 4_096;
 /// The most records of one `Jobs`.
 pub const MAX_JOBS: u32 = 10_000;
 
-/// The times for which a worker can lock a record, in milliseconds.
+/// The allowed durations of a worker's lock on a record, in milliseconds.
 pub const LOCK_MS: std::ops::RangeInclusive<u64> = 1_000..=12 * 60 * 60 * 1_000;
 
 /// The most bytes of a worker's reason for rejecting a record. A longer one is shortened.

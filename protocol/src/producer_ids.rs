@@ -1,7 +1,7 @@
 //! The ids of idempotent producers: drawn at random, or made from a name.
 //!
-//! A named producer counts its records without a break: a new epoch goes on with the next sequence
-//! number. All others begin again at 0.
+//! A named producer numbers its records without a gap: a new epoch continues with the next sequence number.
+//! All other producers begin again at 0.
 
 use crate::partitioner::murmur2;
 
@@ -33,7 +33,7 @@ mod tests {
         let ids = ["import", "import-2", ""].map(named_producer_id);
         assert!(ids.into_iter().all(is_named));
         assert!(ids[0] != ids[1]);
-        // Brokers have counted records under this id since ee1e531.
+        // This id must never change: brokers have stored sequence numbers under it since commit ee1e531.
         assert_eq!(named_producer_id("till-7"), 0x77db_bc6b_155e_6050);
     }
 }

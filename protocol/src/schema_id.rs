@@ -1,8 +1,8 @@
 //! The header that the serializers of a schema registry put before a key or a value.
 
 /// Splits a key or value in Confluent's wire format into the id of its schema and the payload. The header is
-/// a zero byte and the id, as four bytes in big-endian order. No schema has the id 0, and a small number of
-/// eight bytes, which is a common key, begins like that id.
+/// a zero byte and the id, as four bytes in big-endian order. The id 0 is refused: no schema has it, and a
+/// common kind of key, a small 64-bit number, begins with five zero bytes.
 pub fn schema_id(value: &[u8]) -> Option<(u32, &[u8])> {
     let (id, payload) = value.strip_prefix(&[0])?.split_first_chunk()?;
     (*id != [0; 4]).then_some((u32::from_be_bytes(*id), payload))

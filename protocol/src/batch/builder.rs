@@ -77,12 +77,12 @@ impl BatchBuilder {
         self.base_offset = offset;
     }
 
-    /// The next batches belong to the transaction of their producer.
+    /// Marks the next batches as a part of their producer's transaction.
     pub fn set_transactional(&mut self) {
         self.kind = TRANSACTIONAL_BIT;
     }
 
-    /// The next batches end the transaction of their producer.
+    /// Marks the next batches as control batches, which end their producer's transaction.
     pub(super) fn set_control(&mut self) {
         self.kind = TRANSACTIONAL_BIT | CONTROL_BIT;
     }
@@ -158,8 +158,8 @@ impl BatchBuilder {
     }
 
     /// Takes the batch, with its records compressed by `compress`, which is not called for
-    /// [`Compression::None`]. Records that do not get smaller are stored uncompressed, and the batch says so.
-    /// If `compress` fails, the batch stays in the builder.
+    /// [`Compression::None`]. Records that do not get smaller are stored uncompressed, and the batch is
+    /// marked as uncompressed. If `compress` fails, the batch stays in the builder.
     ///
     /// # Panics If there are no records, because a batch cannot be empty.
     pub fn finish<E>(
@@ -254,7 +254,7 @@ fn write_record<'h>(
     headers: impl IntoIterator<Item = Header<'h>>,
 ) {
     put_i32(out, size.bytes as i32);
-    // The attributes, of which there are none.
+    // The attributes byte, which has no flags in this format.
     out.extend_from_slice(&[0]);
     put_i64(out, timestamp_delta);
     put_i32(out, offset_delta);

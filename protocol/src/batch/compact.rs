@@ -24,11 +24,11 @@ pub struct Compaction<'a> {
     pub now_ms: i64,
     /// How long tombstones stay after their first compaction, in milliseconds.
     pub keep_deletes_ms: i64,
-    /// Tombstones stay longer, because a replica may not have them yet.
+    /// Whether tombstones stay even after that time, because a replica may not have them yet.
     pub keeps_deletes: bool,
 }
 
-/// The keys of a batch's records, with their offsets.
+/// Calls `see` with the key and the offset of each record that has a key.
 ///
 /// # Errors
 /// If the records cannot be read.
@@ -43,7 +43,7 @@ pub fn keys(batch: &[u8], mut see: impl FnMut(&[u8], i64)) -> Result<(), String>
     Ok(())
 }
 
-/// The indexes of the first records without a key, at most `most`. A compacted topic cannot have them.
+/// The indexes of the first records without a key, at most `most`. A compacted topic refuses such records.
 ///
 /// # Errors
 /// If the records cannot be read.
@@ -89,7 +89,7 @@ pub fn compact(batch: &[u8], rules: &Compaction<'_>) -> Result<Option<Bytes>, St
         compacted.attributes |= DELETE_HORIZON_BIT;
         compacted.base_timestamp = rules.now_ms.saturating_add(rules.keep_deletes_ms);
     }
-    // The records count their timestamps from the base.
+    // The timestamps of the records are relative to the base timestamp, which may have changed.
     let shift = header.base_timestamp.wrapping_sub(compacted.base_timestamp);
     let mut records = BytesMut::new();
     for record in &kept {
@@ -110,7 +110,7 @@ pub(super) fn pack(header: BatchHeader, records: &[u8]) -> Result<Bytes, String>
     })
 }
 
-/// A batch without records, in the place of removed ones. So the log has no gap.
+/// A batch without records that replaces removed batches, so that the log has no gap.
 pub fn empty(base_offset: i64, next_offset: i64, leader_epoch: i32) -> Bytes {
     emptied(&BatchHeader {
         base_offset,

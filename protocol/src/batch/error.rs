@@ -55,11 +55,11 @@ pub enum BatchError {
     /// An idempotent producer without an epoch or a sequence number.
     #[error("producer {id} with epoch {epoch} and sequence {sequence}: none may be negative")]
     Producer {
-        /// What the header says.
+        /// The producer id in the header.
         id: i64,
-        /// What the header says.
+        /// The producer epoch in the header.
         epoch: i16,
-        /// What the header says.
+        /// The base sequence number in the header.
         sequence: i32,
     },
     /// The CRC is wrong.

@@ -38,7 +38,8 @@ pub(super) const CONTROL_BIT: i16 = 0x20;
 pub(super) const DELETE_HORIZON_BIT: i16 = 0x40;
 /// Attribute bits without a meaning.
 pub(super) const UNKNOWN_BITS: i16 = !0x7f;
-/// Attribute bits that a producer chooses. With control records, a batch is refused.
+/// The attribute bits that a producer chooses. The control bit is included, so that a corrected batch with
+/// control records is still refused.
 #[cfg(feature = "codecs")]
 pub(super) const PRODUCER_BITS: i16 = COMPRESSION_BITS | TRANSACTIONAL_BIT | CONTROL_BIT;
 
@@ -116,9 +117,9 @@ pub struct BatchHeader {
 impl BatchHeader {
     /// Parses the header at the start of `bytes`, which may have less or more than the whole batch.
     ///
-    /// Checks that [`HEADER_BYTES`] are there, the length, the magic, and that counts, deltas and offsets are
-    /// valid and do not overflow. It does not check the CRC, nor the rules for producers (see
-    /// [`check_for_produce`](super::check_for_produce)).
+    /// Checks that there are at least [`HEADER_BYTES`] bytes, that the length and the magic are right, and
+    /// that counts, deltas and offsets are valid and do not overflow. It does not check the CRC, nor the
+    /// rules for producers (see [`check_for_produce`](super::check_for_produce)).
     #[inline]
     pub fn parse(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         let Some(bytes) = bytes.first_chunk::<HEADER_BYTES>() else {
@@ -274,7 +275,7 @@ pub fn stamp(front: &mut [u8], header: &BatchHeader) {
     front[CRC..ATTRIBUTES].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// A copy of a batch that another producer stamp is written into, with its checksum.
+/// Returns a copy of a batch with another producer stamp and a new checksum.
 ///
 /// # Panics
 /// If `batch` has no whole header.

@@ -1,7 +1,7 @@
 //! The marker at the end of a transaction: a batch with one control record (KIP-98). Consumers do not see it.
 //!
-//! It also has the first offset of the transaction, in a header of its record. So a marker alone says which
-//! records it decides about.
+//! The marker also has the first offset of the transaction, in a header of its record. So the marker alone
+//! shows which records it commits or aborts.
 
 use bytes::{Buf, Bytes};
 

@@ -1,19 +1,19 @@
 //! The producer of a batch. An idempotent producer numbers its records, so that a broker recognizes a batch
 //! that is sent again (KIP-98).
 
-/// The producer of a batch, and where the batch stands among that producer's records of the partition.
+/// The producer of a batch, and the batch's sequence number in the partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerStamp {
     /// The producer's id; not negative.
     pub id: i64,
-    /// Grows when the producer begins to count again; not negative.
+    /// The producer's epoch; not negative. It grows when the producer restarts its sequence numbers.
     pub epoch: i16,
     /// The number of the batch's first record; not negative.
     pub sequence: i32,
 }
 
 impl ProducerStamp {
-    /// The number of the record after a batch: after the largest comes 0.
+    /// The sequence number after a batch with this many records. It wraps from `i32::MAX` to 0.
     pub fn sequence_after(&self, records: i32) -> i32 {
         (i64::from(self.sequence) + i64::from(records)) as i32 & i32::MAX
     }

@@ -204,7 +204,7 @@ fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     take_nullable(rest)?
 }
 
-/// The outer `None` means malformed, the inner one null.
+/// Reads a length and that many bytes. The outer `None` means malformed, the inner one null.
 #[inline(always)]
 fn take_nullable<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     match take_i32(rest)? {

@@ -13,7 +13,7 @@ pub(super) const fn len_i32(value: i32) -> usize {
     len_i64(value as i64)
 }
 
-/// Adds a number. Most have one or two bytes, and a copy of a known length is not a call.
+/// Appends a number. Most have one or two bytes, and a copy of a fixed length needs no call of `memcpy`.
 #[inline(always)]
 pub(super) fn put_i64(out: &mut BytesMut, value: i64) {
     match zigzag(value) {

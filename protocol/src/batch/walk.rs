@@ -105,7 +105,7 @@ pub fn check_records(
     Walk::new(header, steps).run(&mut source)
 }
 
-/// Where the bytes come from.
+/// The source of the bytes that are checked.
 pub(crate) trait Source {
     /// The next byte. `None` at the end or after an error.
     fn byte(&mut self) -> Option<u8>;

@@ -5,7 +5,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 /// Asks for the nodes of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct DescribeCluster {
-    /// The topic whose replicas are wanted; `None` for none.
+    /// The topic whose replicas the reply lists. With `None`, it lists no replicas.
     pub topic: Option<String>,
 }
 
@@ -39,7 +39,7 @@ pub struct ClusterNode {
     pub address: String,
     /// How many shards the node has.
     pub shards: u32,
-    /// The number of its last start.
+    /// The node's generation: the number of its last start.
     pub generation: u64,
     /// How many partitions the node leads.
     pub leads: u32,
@@ -79,7 +79,7 @@ pub enum ChangeCluster {
         /// Whether the node is to be drained.
         on: bool,
     },
-    /// Drains a node, and begins to move its replicas to other nodes.
+    /// Drains a node, and begins to move its replicas to other nodes, to decommission it.
     Empty {
         /// The node.
         node: u32,
@@ -98,7 +98,7 @@ pub enum ChangeCluster {
         /// The nodes that are to have a replica. The first one is the preferred leader.
         nodes: Vec<u32>,
     },
-    /// Begins to move replicas, so that all nodes have about as many.
+    /// Begins to move replicas, so that all nodes have about the same number of them.
     Balance,
     /// Lets a replica lead that may lack committed records. The partition must have no leader.
     ElectUnclean {

@@ -19,7 +19,7 @@ pub struct MemberRequest {
     pub request: GroupRequest,
     /// For a heartbeat: the name that the member keeps over restarts (Kafka's `group.instance.id`).
     pub instance: Option<String>,
-    /// For a heartbeat: how long the member may take to give partitions back. 0: as before.
+    /// For a heartbeat: how long the member may take to give partitions back. 0: unchanged.
     pub rebalance_ms: u32,
     /// For a heartbeat: the member replaces one with the same instance. For a `Commit`: only partitions
     /// without a committed offset get one.
@@ -35,24 +35,24 @@ impl From<GroupRequest> for MemberRequest {
     }
 }
 
-/// What a client wants of a group.
+/// The action of a request about a group.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum GroupAction {
-    /// A member shows that it runs, joins or leaves. The reply is `Heard`.
+    /// A member joins, leaves, or shows that it is alive. The reply is `Heard`.
     Heartbeat {
         /// The member's id, which the client chooses.
         member: String,
         /// The member's epoch; 0 to join, -1 to leave.
         epoch: i32,
-        /// The client's name for itself.
+        /// The client id.
         client: String,
-        /// The topics that the member wants; `None`: as before.
+        /// The topics that the member subscribes to; `None`: unchanged.
         topics: Option<Vec<String>>,
-        /// The partitions that the member reads; `None`: as before.
+        /// The partitions that the member reads; `None`: unchanged.
         owned: Option<Vec<GroupPartition>>,
     },
-    /// Stores up to where the group has read. The reply is `Done`.
+    /// Commits offsets for the group. The reply is `Done`.
     Commit {
         /// The member; empty if the client is not a member. Then the group must have no members.
         member: String,
@@ -61,11 +61,11 @@ pub enum GroupAction {
         /// The offsets.
         offsets: Vec<GroupOffset>,
     },
-    /// The reply is `Described`.
+    /// Asks for the group's state, members and offsets. The reply is `Described`.
     Describe,
     /// Deletes a group without members, and its offsets. The reply is `Done`.
     Delete,
-    /// Names the groups of the node that is asked. The reply is `Listed`.
+    /// Lists the groups of the node that gets the request. The reply is `Listed`.
     List,
     /// Stores offsets that a transaction commits when it ends. The reply is `Done`.
     CommitInTransaction {
@@ -82,7 +82,7 @@ pub enum GroupAction {
         /// The producer's epoch.
         producer_epoch: i16,
     },
-    /// Asks up to where the group has read. The reply is `Offsets`, or the error `UnstableOffsets`.
+    /// Asks for the group's committed offsets. The reply is `Offsets`, or the error `UnstableOffsets`.
     Offsets {
         /// Names of topics, and numbers of partitions.
         partitions: Vec<(String, Vec<u32>)>,
@@ -113,13 +113,13 @@ pub struct GroupOffset {
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum GroupReply {
-    /// The member may read these partitions.
+    /// The reply to a heartbeat, with the partitions that the member may read.
     Heard {
         /// The epoch of the member.
         epoch: i32,
         /// When the next heartbeat is due, in milliseconds.
         heartbeat_ms: u32,
-        /// The partitions; `None`: as before.
+        /// The member's partitions; `None`: unchanged.
         partitions: Option<Vec<GroupPartition>>,
     },
     /// The change is done, on stable storage.
@@ -128,7 +128,7 @@ pub enum GroupReply {
     Described {
         /// The group's state: `Empty`, `Stable` and so on, as in Kafka.
         state: String,
-        /// How its partitions are assigned.
+        /// The name of the group's assignor.
         assignor: String,
         /// The group's members.
         members: Vec<GroupMember>,
@@ -137,7 +137,7 @@ pub enum GroupReply {
     },
     /// The groups of a node.
     Listed {
-        /// The name and the state of each.
+        /// The name and the state of each group.
         groups: Vec<(String, String)>,
     },
     /// The committed offsets of the partitions that have one.
@@ -152,7 +152,7 @@ pub enum GroupReply {
 pub struct GroupMember {
     /// The member's id.
     pub id: String,
-    /// The client's name for itself.
+    /// The client id of the member.
     pub client: String,
     /// The member's address.
     pub host: String,

@@ -21,7 +21,7 @@ pub struct Hello {
     pub client: String,
     /// The shard for this connection; `None` for any.
     pub shard: Option<u32>,
-    /// From version 3 on, `Some` says that authentication follows the `Welcome`. The bytes have no meaning
+    /// From version 3 on, `Some` means that authentication follows the `Welcome`. The bytes have no meaning
     /// yet.
     pub credentials: Option<Vec<u8>>,
 }
@@ -51,7 +51,7 @@ impl Hello {
 pub struct Welcome {
     /// The protocol version of all later frames.
     pub version: u16,
-    /// The broker's software version, for people.
+    /// The broker's software version, for display.
     pub broker: String,
     /// The broker's number in its cluster.
     pub node: u32,

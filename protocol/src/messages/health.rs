@@ -8,7 +8,7 @@ pub struct DescribeHealthReply {
     /// How many more nodes may fail, whichever they are, while all partitions take records. `None` if the
     /// broker does not know the newest state of its cluster.
     pub survives: Option<u32>,
-    /// A message for people: what limits `survives`.
+    /// A human-readable message that explains what limits `survives`.
     pub limit: String,
     /// The symptoms by node, the worst first.
     pub symptoms: Vec<NodeSymptom>,
@@ -21,8 +21,8 @@ pub struct NodeSymptom {
     pub node: u32,
     /// Whether the node cannot do all of its work.
     pub is_fault: bool,
-    /// A word for programs.
+    /// A machine-readable name of the cause, such as `disk_hangs`.
     pub cause: String,
-    /// For people: what is wrong, and what to do.
+    /// A human-readable message: what is wrong, and what to do.
     pub words: String,
 }

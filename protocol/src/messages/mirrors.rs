@@ -1,11 +1,11 @@
-//! Mirrors: copies of the topics of another cluster, with the same offsets. These need version 9.
+//! Mirrors: copies of the topics of another cluster, with the same offsets. These messages need version 9.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
 /// The body of `Mirror`.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct MirrorRequest {
-    /// The name of the mirror. Empty for the description of all.
+    /// The name of the mirror. Empty to describe all mirrors.
     pub name: String,
     /// What to do.
     pub action: MirrorAction,
@@ -19,14 +19,14 @@ pub enum MirrorAction {
     Describe,
     /// Begins a mirror.
     Create(MirrorSpec),
-    /// Gives the mirror other settings.
+    /// Changes the settings of the mirror.
     Alter(MirrorSpec),
     /// The mirror copies nothing until `Resume`.
     Pause,
     /// The mirror copies again, and a promotion that still waits is cancelled.
     Resume,
-    /// The mirror ends when it has copied everything and its source is quiet. Its topics then accept
-    /// producers.
+    /// The mirror ends when it has copied everything and its source gets no new records. Its topics then
+    /// accept producers.
     Promote,
     /// The mirror ends at once, with the records that it has copied.
     PromoteNow,
@@ -49,7 +49,7 @@ pub struct MirrorSpec {
     pub settings: Vec<(String, String)>,
 }
 
-/// What a mirror does.
+/// The stage of a mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum MirrorStage {
@@ -57,14 +57,14 @@ pub enum MirrorStage {
     Running,
     /// The mirror copies nothing.
     Paused,
-    /// The mirror copies the rest, and waits until the source is quiet.
+    /// The mirror copies the rest, and waits until the source gets no new records.
     Promoting,
     /// The mirror copies nothing any more, and its topics are about to accept producers.
     Ending,
 }
 
 impl MirrorStage {
-    /// The name of the stage, for people.
+    /// The name of the stage, for display.
     pub fn word(self) -> &'static str {
         match self {
             MirrorStage::Running => "running",
@@ -82,20 +82,20 @@ pub struct MirrorReply {
     pub mirrors: Vec<MirrorState>,
 }
 
-/// A mirror, and how far it is.
+/// A mirror and its progress.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct MirrorState {
     /// The mirror's name.
     pub name: String,
     /// The mirror's settings.
     pub spec: MirrorSpec,
-    /// What the mirror does.
+    /// The mirror's stage.
     pub stage: MirrorStage,
     /// The number of groups whose offsets the mirror copies.
     pub groups: u32,
-    /// For people: what does not work.
+    /// Human-readable messages about what does not work.
     pub problems: Vec<String>,
-    /// For people: what a promotion waits for. Empty without one.
+    /// A human-readable message about what a promotion waits for. Empty if there is no promotion.
     pub waits_for: String,
     /// The mirror's topics that the client may describe.
     pub topics: Vec<MirroredTopic>,
@@ -111,7 +111,8 @@ pub struct MirroredTopic {
 }
 
 impl MirroredTopic {
-    /// The offsets that the copy lacked when the source last answered. `None`: not all ends are known.
+    /// The number of offsets that the copy lacked when the source last answered. `None`: not all ends are
+    /// known.
     pub fn lag(&self) -> Option<i64> {
         let lag = |one: &MirroredPartition| {
             (one.end >= 0 && one.source_end >= 0).then(|| (one.source_end - one.end).max(0))
@@ -127,10 +128,10 @@ pub struct MirroredPartition {
     pub end: i64,
     /// The end at the source when it last answered; -1 if it has not.
     pub source_end: i64,
-    /// For how long the copy has lacked records, or has not heard of the source.
+    /// For how long the copy has lacked records, or has had no answer from the source.
     pub lag_ms: u64,
     /// Copying has stopped, because the source differs from the copy.
     pub is_stopped: bool,
-    /// For people: why the partition has stopped, or does not copy now. Usually empty.
+    /// A human-readable reason why the partition has stopped, or does not copy now. Usually empty.
     pub trouble: String,
 }

@@ -1,4 +1,4 @@
-//! The settings of a cluster, its racks, and the partitions that move. These need version 8.
+//! The settings of a cluster, its racks, and the partitions that move. These messages need version 8.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ pub enum Operate {
     CancelMoves,
     /// Drains a node, and begins to move each of its replicas to one other node.
     Replace {
-        /// The node that is emptied.
+        /// The node that is decommissioned.
         node: u32,
         /// The node that gets its replicas.
         by: u32,
@@ -28,14 +28,14 @@ pub enum Operate {
 pub struct OperateReply {
     /// The settings of the cluster that are set.
     pub settings: Vec<(String, String)>,
-    /// The node, its rack and its machine. A name that is not known is empty.
+    /// Each node with its rack and its machine. A name that is not known is empty.
     pub places: Vec<(u32, String, String)>,
-    /// The partitions whose replicas share a machine or a rack, although they need not.
+    /// The number of partitions whose replicas share a machine or a rack, although that is avoidable.
     pub crowded: u32,
     /// Whether the cluster balances itself.
     pub is_balancing: bool,
-    /// The nodes that the cluster decommissions, each with the reason why that cannot go on; the reason is
-    /// usually empty.
+    /// The nodes that are being decommissioned, each with the reason why its decommission is blocked. The
+    /// reason is usually empty.
     pub leaving: Vec<(u32, String)>,
     /// The moves of the topics that the client may describe.
     pub moves: Vec<PartitionMove>,
@@ -56,6 +56,6 @@ pub struct PartitionMove {
     pub adding: Vec<u32>,
     /// The nodes that lose their replica in the end.
     pub removing: Vec<u32>,
-    /// For people: why the move cannot go on. Empty if it can.
+    /// A human-readable reason why the move is blocked. Empty if it is not blocked.
     pub obstacle: String,
 }

@@ -13,7 +13,7 @@ pub const SCHEDULE_LOG: u32 = 1 << 31;
 pub struct Work {
     /// The group that has the queue.
     pub group: String,
-    /// How long the worker's locks last, in milliseconds. 0: as the group's settings say.
+    /// How long the worker's locks last, in milliseconds. With 0, the group's setting applies.
     pub lock_ms: u32,
 }
 
@@ -28,18 +28,18 @@ pub struct Working {
 /// earlier one has no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Want {
-    /// The most records.
+    /// The most records to deliver.
     pub records: u32,
-    /// The broker waits until it has a record. Otherwise `Jobs` may have none.
+    /// Whether the broker waits until it has a record. Otherwise `Jobs` may be empty.
     pub waits: bool,
 }
 
 /// Records that are locked for the worker whose id is the request number in the header. The payload has
-/// batches, which may have other records too. An offset without a record there was removed by compaction,
-/// and must be acknowledged.
+/// batches, which may have other records too. An offset without a record in the payload was removed by
+/// compaction, and must be acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Jobs {
-    /// In the order of their offsets.
+    /// The locked records, in the order of their offsets.
     pub ranges: Vec<JobRange>,
     /// The partition probably has more records for workers.
     pub has_more: bool,
@@ -77,9 +77,9 @@ pub enum JobOutcome {
     RetryAfter(u64),
     /// The record is dead, for this reason.
     Reject(String),
-    /// The worker has not looked at the record, so this delivery does not count.
+    /// The worker has not processed the record, so this delivery does not count.
     Unread,
-    /// The record's lock begins again.
+    /// Renews the record's lock.
     Extend,
 }
 
@@ -99,7 +99,7 @@ pub struct QueueRequest {
     pub action: QueueAction,
 }
 
-/// What a client wants of the queues of a group.
+/// The action of a request about the queues of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum QueueAction {
@@ -107,20 +107,20 @@ pub enum QueueAction {
     Create {
         /// The name of the topic.
         topic: String,
-        /// The queue's first record in each partition; not an offset.
+        /// Where the queue begins in each partition. `Position::Offset` is not allowed.
         from: Position,
     },
     /// Changes settings; `None` sets the default. The reply is `Done`.
     Alter(Vec<(String, Option<String>)>),
-    /// The reply is `Settings`.
+    /// Asks for the settings of the group. The reply is `Settings`.
     Settings,
-    /// The reply is `Described`.
+    /// Asks for the state of the group's queues. The reply is `Described`.
     Describe,
     /// Deletes the queues and the settings, if there is no worker. The reply is `Done`.
     Delete,
-    /// The reply is `Listed`.
+    /// Lists the groups with queues or settings. The reply is `Listed`.
     List,
-    /// Lets a queue without workers begin again. The reply is `Done`.
+    /// Restarts a queue without workers at the given offsets. The reply is `Done`.
     Reset {
         /// The name of the topic.
         topic: String,
@@ -134,7 +134,7 @@ pub enum QueueAction {
         /// The partitions and offsets of the records.
         records: Vec<(u32, i64)>,
     },
-    /// Lets the keys of dead records go on, in strict key order. The reply is `LeftOut`.
+    /// Discards parked records, which unblocks their keys in strict key order. The reply is `LeftOut`.
     Discard {
         /// The name of the topic.
         topic: String,
@@ -156,12 +156,12 @@ pub enum QueueReply {
     Done,
     /// All settings of the group, and their values.
     Settings(Vec<(String, String)>),
-    /// All partitions of its queues.
+    /// All partitions of the group's queues.
     Described(Vec<QueuePartition>),
     /// The groups with queues or settings.
     Listed(Vec<String>),
-    /// The records to redrive that their logs do not have, or those to discard that are not dead. The
-    /// change of the others is on stable storage.
+    /// The records that were skipped: for `Redrive`, those that are not in the log; for `Discard`, those that
+    /// are not dead. The change of the other records is on stable storage.
     LeftOut(Vec<(u32, i64)>),
 }
 
@@ -174,20 +174,20 @@ pub struct QueuePartition {
     pub partition: u32,
     /// All records before this offset are done.
     pub start: i64,
-    /// The offsets that are not done.
+    /// The number of offsets that are not done.
     pub lag: u64,
-    /// The records that workers have.
+    /// The number of records that are locked for workers.
     pub out: u64,
-    /// The records that wait for their due time.
+    /// The number of records that wait for their due time.
     pub delayed: u64,
-    /// The records that have died since this leader began.
+    /// The number of records that have become dead under this leader.
     pub dead: u64,
-    /// The offsets that retention has removed since this leader began, before they were done.
+    /// The number of offsets that retention has removed under this leader before they were done.
     pub lost: u64,
     /// The number of workers.
     pub workers: u32,
     /// The timestamp of the oldest batch that is not done, in Unix milliseconds.
     pub oldest_ms: Option<i64>,
-    /// What holds the queue up, for people. Empty if nothing does.
+    /// A human-readable reason why the queue is blocked. Empty if it is not blocked.
     pub trouble: String,
 }

@@ -1,4 +1,4 @@
-//! The object store of a cluster, its restore points, and restores. These need version 10.
+//! The object store of a cluster, its restore points, and restores. These messages need version 10.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -12,7 +12,7 @@ pub enum RemoteRequest {
     Set(RemoteSpec),
     /// Ends the uploads and the restore points. The store stays as it is.
     Unset,
-    /// Lists the restore points of the cluster's store, or of this one. The reply has `points`.
+    /// Lists the restore points of the cluster's store, or of the given store. The reply has `points`.
     ListPoints(Option<StoreAddress>),
     /// Makes a restore point now. The reply has it in `points`, and in `notes` why it is not exact.
     MakePoint,
@@ -20,7 +20,8 @@ pub enum RemoteRequest {
     Restore(RestoreSpec),
     /// Ends a restore, and deletes the topics that it has not finished.
     CancelRestore,
-    /// Begins to check the newest point, unless this broker does so. With `true`, all records are read.
+    /// Begins to check the newest restore point, unless this broker is already running a check. With `true`,
+    /// all records are read.
     BeginCheck(bool),
     /// Asks this broker for its last check. The reply has a `check`, as for `BeginCheck`.
     DescribeCheck,
@@ -33,7 +34,7 @@ pub struct StoreAddress {
     pub url: String,
     /// The server, if it is not that of AWS. Otherwise empty.
     pub endpoint: String,
-    /// Empty: the default.
+    /// The region of the store. Empty for the default.
     pub region: String,
 }
 
@@ -46,11 +47,11 @@ pub struct RemoteSpec {
     pub point_ms: Option<u64>,
     /// How long a restore point is kept.
     pub keep_ms: Option<u64>,
-    /// The bytes a second of segments that each node may upload; 0 for no limit.
+    /// The most bytes of segments that each node may upload per second; 0 for no limit.
     pub copy_rate: Option<u64>,
     /// The bytes a second that each node may read; 0 for no limit.
     pub fetch_rate: Option<u64>,
-    /// Do not wait to see that an earlier cluster at this address has stopped.
+    /// Skips the wait that verifies that an earlier cluster at this address has stopped.
     pub is_urgent: bool,
 }
 
@@ -59,35 +60,35 @@ pub struct RemoteSpec {
 pub struct RestoreSpec {
     /// The store. `None`: the cluster's own store.
     pub from: Option<StoreAddress>,
-    /// The only topic. `None`: the whole cluster.
+    /// The one topic to restore. `None` restores the whole cluster.
     pub topic: Option<String>,
-    /// Another name for that topic.
+    /// A new name for the restored topic.
     pub new_name: Option<String>,
     /// The point must be from this time or before it, in Unix milliseconds.
     pub at_ms: Option<i64>,
-    /// The point need not be exact.
+    /// Whether a restore point that is not exact may be used.
     pub takes_partial: bool,
     /// The cluster only reads the store, now and later.
     pub is_drill: bool,
-    /// Do not wait to see that the old cluster has stopped.
+    /// Skips the wait that verifies that the old cluster has stopped.
     pub is_urgent: bool,
     /// Settings that the topics get instead of their old ones.
     pub settings: Vec<(String, String)>,
 }
 
-/// The reply to `Remote`. Each request says which fields it fills.
+/// The reply to `Remote`. The documentation of each request names the fields that it fills.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct RemoteReply {
     /// The state of the store and of the topics.
     pub status: RemoteStatus,
     /// Restore points, oldest first.
     pub points: Vec<RestorePoint>,
-    /// For people: what they should know.
+    /// Human-readable notes for the operator.
     pub notes: Vec<String>,
-    /// Nothing was done, because another cluster may still write there. The time of its last point, and after
-    /// how many milliseconds to ask again.
+    /// Set if nothing was done, because another cluster may still write to the store. It has the time of that
+    /// cluster's last restore point, and the milliseconds until the client should ask again.
     pub waits: Option<(i64, u64)>,
-    /// How far a check is.
+    /// The progress of a check.
     pub check: Option<RemoteCheck>,
 }
 
@@ -111,16 +112,16 @@ pub struct RemoteStatus {
     pub point_ms: Option<i64>,
     /// The time of the newest exact restore point.
     pub exact_point_ms: Option<i64>,
-    /// For people: what does not work.
+    /// Human-readable messages about what does not work.
     pub problems: Vec<String>,
     /// The topics that the client may describe.
     pub topics: Vec<RemoteTopic>,
-    /// The restore that goes on.
+    /// The restore that is in progress.
     pub restore: Option<RestoreProgress>,
 }
 
 impl RemoteStatus {
-    /// For people: all that needs an operator at this time, in Unix milliseconds.
+    /// Human-readable messages for all problems that need an operator. `now_ms` is in Unix milliseconds.
     pub fn problems_at(&self, now_ms: i64) -> Vec<String> {
         let mut all = self.problems.clone();
         all.extend(self.restore.iter().flat_map(|restore| restore.obstacles.iter().cloned()));
@@ -134,7 +135,7 @@ impl RemoteStatus {
     }
 }
 
-/// A topic, and what the store has of it.
+/// The state of a topic's copy in the object store.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct RemoteTopic {
     /// The topic's name.
@@ -143,20 +144,22 @@ pub struct RemoteTopic {
     pub is_copied: bool,
     /// The topic's uploads are paused.
     pub is_paused: bool,
-    /// The number of its partitions whose leaders have not reported. The other figures lack them.
+    /// The number of its partitions whose leaders have not reported. The other figures exclude these
+    /// partitions.
     pub unknown_partitions: u32,
     /// About how many bytes its segments in the store have.
     pub remote_bytes: u64,
-    /// About how many bytes are in no such segment. The journals have them up to the newest point.
+    /// About how many bytes are not in a remote segment yet. The store's journals have these bytes up to the
+    /// newest restore point.
     pub waiting_bytes: u64,
-    /// The offsets that only the store has.
+    /// The number of offsets that only the store has.
     pub remote_only: u64,
     /// For how long its oldest upload has been due, in milliseconds.
     pub due_ms: u64,
 }
 
 impl RemoteTopic {
-    /// For people: whether the topic is copied.
+    /// The state of the topic's uploads as one word, for display.
     pub fn word(&self) -> &'static str {
         match self {
             RemoteTopic { is_copied: false, .. } => "off",
@@ -167,20 +170,20 @@ impl RemoteTopic {
     }
 }
 
-/// How far a restore is.
+/// The progress of a restore.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct RestoreProgress {
     /// The time of its point, in Unix milliseconds.
     pub point_ms: i64,
-    /// The topics that do not accept clients yet.
+    /// The number of topics that do not accept clients yet.
     pub topics: u32,
-    /// The partitions of these topics that are not complete.
+    /// The number of incomplete partitions in these topics.
     pub partitions: u32,
-    /// For people: what the cluster cannot restore without an operator.
+    /// Human-readable messages about what the cluster cannot restore without an operator.
     pub obstacles: Vec<String>,
 }
 
-/// How far a check is, and what it has found.
+/// The progress and the findings of a check of a restore point.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct RemoteCheck {
     /// The time of the point, in Unix milliseconds.
@@ -189,18 +192,18 @@ pub struct RemoteCheck {
     pub is_over: bool,
     /// Why the check has ended early. Otherwise empty.
     pub failure: String,
-    /// The partitions of the point.
+    /// The number of partitions in the restore point.
     pub partitions: u64,
-    /// The partitions that are checked.
+    /// The number of partitions that were checked so far.
     pub checked: u64,
-    /// The objects that the partitions need.
+    /// The number of objects that the partitions need.
     pub objects: u64,
     /// The bytes of these objects.
     pub bytes: u64,
-    /// For people: the first things that are missing or corrupt.
+    /// Human-readable messages for the first faults: data that is missing or corrupt.
     pub faults: Vec<String>,
     /// The number of all faults.
     pub fault_count: u64,
-    /// The first objects that Ringlog has not written.
+    /// The names of the first objects in the store that Ringlog has not written.
     pub unknown: Vec<String>,
 }

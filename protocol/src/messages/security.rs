@@ -40,7 +40,7 @@ pub enum AccessRequest {
     },
     /// Asks whether a client may do something.
     Test {
-        /// The key of the ACL that would allow exactly that.
+        /// The action to test, as the key of the ACL that would allow exactly this action.
         rule: String,
     },
 }

@@ -12,13 +12,13 @@ pub struct TransactionRequest {
     pub action: TransactionAction,
 }
 
-/// What a producer wants of its transactional id.
+/// The action of a request about a transactional id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum TransactionAction {
     /// Takes the id over. An open transaction of an earlier producer is aborted.
     Begin {
-        /// A transaction that takes longer is aborted, in milliseconds.
+        /// The transaction timeout, in milliseconds. A transaction that takes longer is aborted.
         timeout_ms: u32,
     },
     /// Ends the transaction in all partitions that have joined it.
@@ -32,7 +32,8 @@ pub enum TransactionAction {
     },
 }
 
-/// The reply to [`TransactionRequest`]: what the producer stamps the batches of its next transaction with.
+/// The reply to [`TransactionRequest`]: the id and the epoch for the batches of the producer's next
+/// transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct TransactionReply {
     /// The id of the producer.
@@ -52,16 +53,16 @@ pub struct Join {
     pub epoch: i16,
 }
 
-/// A named producer resumes in the partition whose handle is in the header. What it sent before and has not
-/// arrived yet is refused from now on.
+/// A named producer resumes in the partition whose handle is in the header. Its earlier batches that are
+/// still in flight are refused from now on.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Resume {
     /// The name of the producer.
     pub name: String,
 }
 
-/// The reply to [`Resume`]: how the next batch is stamped. So the sequence number also says how many records
-/// of this producer the partition has got.
+/// The reply to [`Resume`]: the producer stamp for the next batch. The sequence number also shows how many
+/// records of this producer the partition has got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Resumed {
     /// The id that belongs to the name.

@@ -19,7 +19,7 @@ pub enum UpgradeAction {
     Now,
     /// Do not raise the feature level.
     Hold,
-    /// Raise the feature level when it is time.
+    /// Allow the feature level to rise automatically.
     Allow,
 }
 
@@ -32,7 +32,7 @@ pub struct UpgradeReply {
     pub is_held: bool,
     /// In how many seconds the feature level rises; `None` if something holds it back.
     pub rises_in_s: Option<u32>,
-    /// What holds the feature level back, and what to do.
+    /// A human-readable message: what prevents a higher feature level, and what to do.
     pub obstacle: String,
     /// All nodes.
     pub nodes: Vec<NodeUpgrade>,
@@ -47,6 +47,6 @@ pub struct NodeUpgrade {
     pub software: String,
     /// The newest feature level that the node knows; 0 if unknown.
     pub newest: u8,
-    /// The feature level that the node's data directory names; 0 if unknown.
+    /// The feature level that is stored in the node's data directory; 0 if unknown.
     pub stored: u8,
 }
