@@ -1,8 +1,9 @@
-//! What a node asks the leader of a partition for the lag of consumer groups. `docs/wire.md` describes the
+//! Requests to the leader of a partition for the lag of consumer groups. `docs/wire.md` describes the
 //! packets.
 //!
-//! The packets are the payload of an answer to request 0, which no node sends. Earlier releases ignore that,
-//! so they need no feature level: the lag in partitions that such a node leads is just not known.
+//! The packets are the payload of an answer to request 0, which no node sends. Earlier releases ignore such
+//! an answer, so the packets need no feature level. The lag is then unknown for the partitions that a node of
+//! an earlier release leads.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -36,17 +37,17 @@ pub struct Reader {
     pub partition: PartitionId,
     /// The offset.
     pub offset: Offset,
-    /// The last answer for this reader. The leader need not read again from the disk what is still true in
-    /// it.
+    /// The last answer for this reader. The leader reuses the parts that are still valid, to avoid disk
+    /// reads.
     pub known: Option<Backlog>,
 }
 
 /// A request or an answer about the lag of consumer groups.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum BacklogPacket {
-    /// A number for the answer, and readers of partitions that the receiving shard leads.
+    /// A request: its number, and readers of partitions that the receiving shard leads.
     Ask(u64, Vec<Reader>),
-    /// The same number, and a backlog for each reader whose partition is led there.
+    /// The answer: the request's number, and a backlog for each reader whose partition that shard leads.
     Answered(u64, Vec<Option<Backlog>>),
 }
 
@@ -72,7 +73,7 @@ impl BacklogPacket {
 mod tests {
     use super::*;
 
-    /// Any bytes are refused, are of another kind, or can be sent again.
+    /// Any input is refused, has another kind, or decodes to a packet that survives a round trip.
     #[test]
     fn fuzz_backlog() {
         let known = Some(Backlog { next: 1, end: 2, high_watermark: 3, oldest_ms: Some(4) });

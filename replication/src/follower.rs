@@ -16,7 +16,7 @@ use crate::messages::{Answer, Attach, Attachment, Ends, Level, Log};
 /// What the follower must do after the leader's answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Next {
-    /// Nothing: the answer is for an earlier attachment.
+    /// Do nothing: the answer is for an earlier attachment.
     Ignore,
     /// Wait for batches: the follower is attached.
     Follow,

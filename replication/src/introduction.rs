@@ -1,7 +1,8 @@
 //! How two nodes introduce themselves at the start of a connection. `docs/wire.md` describes it.
 //!
 //! Each packet here has an archive of its own. An archive is read from its end, so earlier versions ignore
-//! what later ones write in front of it. The newest feature level that a node knows stands there.
+//! what later ones write in front of it. A node writes the newest feature level that it knows in that
+//! position.
 //!
 //! # Invariant
 //! A data directory whose history lacks the newest start that the cluster has accepted is an old copy. It has
@@ -20,10 +21,10 @@ use crate::packet::{Packet, with_header};
 use crate::quorum::voter::Voter;
 
 /// The version in the [`Hello`](crate::packet::Hello) of a node that sends an [`Introduction`] after it. A
-/// node of the first release with clusters refuses that version, and gets a `Hello` with its own.
+/// node of the first release with clusters refuses that version, and gets a `Hello` with the older version.
 pub const INTRODUCED: u16 = 4;
-/// The most starts of a history. There are several only if a node has ended again and again before the
-/// cluster could answer it.
+/// The most starts of a history. There are several only if a node has stopped repeatedly before the cluster
+/// could answer it.
 pub const MAX_STARTS: usize = 64;
 
 /// The kinds of the archives. [`Packet`] has kind 0.
@@ -31,8 +32,8 @@ const INTRODUCTION: u8 = 1;
 const RECEPTION: u8 = 2;
 const INNER_CLIENT: u8 = 7;
 const CONSOLE_REQUEST: u8 = 8;
-/// The first bytes in front of an archive. No archive begins so: the first bytes of one are text, or the
-/// number of a start.
+/// The marker of the fields in front of an archive. No archive begins with these bytes: an archive begins
+/// with text, or with the number of a start.
 const IN_FRONT: [u8; 8] = [0xff; 8];
 
 /// One start of a data directory.
@@ -57,8 +58,8 @@ impl Start {
     }
 }
 
-/// The starts of a data directory that its cluster may have accepted: the last one that it surely has, all
-/// later ones that asked for it, and the present one.
+/// The starts of a data directory that its cluster may have accepted: the last one that was certainly
+/// accepted, all later ones that asked to be accepted, and the present one.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct History {
     /// The cluster has accepted one of the earlier starts.
@@ -73,7 +74,7 @@ impl History {
         History { was_accepted: false, starts: vec![present] }
     }
 
-    /// The history of a node that says nothing about its starts.
+    /// The history of a node that does not report its starts.
     pub fn silent() -> History {
         History::unknown(Start { generation: Generation::MAX, id: 0 })
     }
@@ -93,7 +94,7 @@ impl History {
     }
 }
 
-/// Who opens a connection, after its `Hello`.
+/// Describes the node that opens a connection. It follows the node's `Hello`.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Introduction {
     /// The newest feature level that the sender knows.
@@ -130,8 +131,8 @@ pub struct Reception {
     pub denial: Option<Denial>,
 }
 
-/// Instead of an [`Introduction`]: the connection is that of a client inside the sender, which acts for a
-/// user. After [`Packet::Welcome`], it speaks the protocol of Ringlog's clients.
+/// Instead of an [`Introduction`]: the connection belongs to an inner client of the sender, which acts for a
+/// user. After [`Packet::Welcome`], the connection uses the protocol of Ringlog's clients.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct InnerClient {
     /// The name of the user.
@@ -204,7 +205,7 @@ impl Opening {
     }
 }
 
-/// Puts the newest level of the sender in front of an archive. Nodes of level 1 do not have it.
+/// Puts the sender's newest feature level in front of an archive. Nodes of feature level 1 do not send it.
 fn with_level(newest: Level, body: &[u8]) -> Vec<u8> {
     let (kind, archive) = body.split_at(2);
     match newest {
@@ -238,7 +239,7 @@ mod tests {
         for accepted in [start(1, 10), start(2, 99), start(3, 30), start(4, 40), start(5, 50), start(5, 0)] {
             assert!(!history.lacks(accepted), "{accepted:?}");
         }
-        // The original has started as often since, or more often.
+        // Since the copy was made, the original has started as often as the copy, or more often.
         for accepted in [start(4, 41), start(5, 51), start(6, 60)] {
             assert!(history.lacks(accepted), "{accepted:?}");
         }
@@ -297,7 +298,7 @@ mod tests {
         }
     }
 
-    /// Any bytes are refused, or are a packet that can be sent again.
+    /// Any input is refused, or decodes to a packet that survives a round trip.
     #[test]
     fn fuzz_opening() {
         let bodies = one_of_each().into_iter().map(|opening| opening.encode().split_off(HEADER_BYTES));

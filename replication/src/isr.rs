@@ -61,7 +61,7 @@ pub struct InSyncSet {
     joining: Vec<Member>,
     pending: Option<Pending>,
     minimum: Minimum,
-    /// The committed set does not meet the minimum.
+    /// Whether the committed set is below the minimum.
     is_too_small: bool,
 }
 
@@ -94,7 +94,7 @@ impl InSyncSet {
         &self.committed
     }
 
-    /// Whether both sets wait for the same replicas, and need equally many.
+    /// Whether both sets wait for the same replicas, and have the same minimum.
     pub fn is_like(&self, other: &InSyncSet) -> bool {
         let ours = (&self.committed, &self.joining);
         let theirs = (&other.committed, &other.joining);
@@ -142,8 +142,8 @@ impl InSyncSet {
         self.pending = Some(Pending { members: self.committed.members.clone(), sent_at_ms: None });
     }
 
-    /// The metadata has this set and this minimum. They change together: a new minimum may be met by the old
-    /// set, although a replica is eligible. Returns false if neither is new.
+    /// Applies the set and the minimum from the metadata. They must change together: otherwise the old set
+    /// could meet the new minimum while a replica is eligible. Returns false if neither is new.
     pub fn commit(&mut self, state: InSyncState, minimum: Minimum) -> bool {
         if state.version > self.committed.version {
             *self = InSyncSet::new(state, minimum);

@@ -3,10 +3,10 @@
 //! Under load a follower is always one round trip behind, and that is not lag. So lag is a time, not a number
 //! of records. It is approximately the age of the oldest record that the follower lacks.
 
-/// Times are milliseconds of any clock that never goes back. By default, the follower lacks nothing.
+/// The lag of one follower. Times are milliseconds of a monotonic clock. The default value has no lag.
 #[derive(Debug, Default)]
 pub(crate) struct Lag {
-    /// `None`: the follower lacks nothing.
+    /// Since when the follower has lacked records. `None`: it lacks nothing.
     since_ms: Option<u64>,
     /// The end of the log at some moment, and that moment. A follower that reaches this end lacks no record
     /// that is older. The mark moves only when the follower has reached it. If it moved with each report, the

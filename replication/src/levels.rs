@@ -1,5 +1,5 @@
-//! The feature level of a cluster: one number that says what its nodes may write and send. It lets nodes of
-//! two releases work together while a cluster is upgraded.
+//! The feature level of a cluster: one number that determines what its nodes may write and send. It lets
+//! nodes of two releases work together while a cluster is upgraded.
 //!
 //! - **1**: commit ee1e531. The first format of the metadata log, and the packets of
 //!   [`Packet`](crate::packet::Packet).
@@ -17,8 +17,8 @@
 //! # Invariants
 //! - A new kind of entry, a new field of one, and a new rule for applying one need a new level. Until the
 //!   cluster has that level, everything is written and applied as before.
-//! - The level rises only when each registered node knows the new one and its data directory says so. So no
-//!   earlier release ever meets an entry that it cannot read.
+//! - The level rises only when each registered node knows the new one and has stored it in its data
+//!   directory. So no earlier release ever gets an entry that it cannot read.
 //! - The level never falls. A node that does not know it takes part in nothing.
 //!
 //! Tested by `a_level_has_the_same_kinds_and_sections_as_in_earlier_versions`,
@@ -28,31 +28,32 @@
 
 use ringlog_reactor::marks::release;
 
-/// The feature level of a cluster: one number that says what its nodes may write and send.
+/// The feature level of a cluster: one number that determines what its nodes may write and send.
 pub type Level = u8;
 
-/// The level of the first release with clusters. A new cluster has it until all its nodes have registered.
+/// The feature level of the first release with clusters. A new cluster has it until all its nodes have
+/// registered.
 pub const FIRST: Level = 1;
-/// The level that has listeners by name, and snapshots with sections.
+/// The feature level that has listeners by name, and snapshots with sections.
 pub const SECTIONS: Level = 2;
-/// The level that has queues.
+/// The feature level that has queues.
 pub const QUEUES: Level = 3;
-/// The level at which a topic can demand schema ids.
+/// The feature level at which a topic can demand schema ids.
 pub const SCHEMA_IDS: Level = 4;
-/// The level that has settings and goals of the cluster.
+/// The feature level that has settings and goals of the cluster.
 pub const SETTINGS: Level = 5;
-/// The level that has mirrors, and rules about the racks of a topic.
+/// The feature level that has mirrors, and rules about the racks of a topic.
 pub const SITES: Level = 6;
-/// The level that has gateways for AMQP, MQTT and STOMP.
+/// The feature level that has gateways for AMQP, MQTT and STOMP.
 pub const GATEWAYS: Level = 7;
-/// The level that has an object store, and restore points.
+/// The feature level that has an object store, and restore points.
 pub const REMOTE: Level = 8;
 
-/// The newest level that this release knows.
+/// The newest feature level that this release knows.
 pub const NEWEST: Level = REMOTE;
 
-/// The newest level that the running software knows. In tests, a simulated machine can have an earlier
-/// release.
+/// The newest feature level that the running software knows. In tests, a simulated machine can have an
+/// earlier release.
 pub fn newest() -> Level {
     release().unwrap_or(NEWEST)
 }

@@ -8,15 +8,15 @@
 //! arguments. From the reactor crate it uses only `marks` and `cold`. `scripts/tidy` checks that.
 //!
 //! # Map
-//! - `quorum/`: elects the leader of the metadata log, and says how far that log is committed.
+//! - `quorum/`: elects the leader of the metadata log, and decides how far that log is committed.
 //! - `cluster/`: applies the committed commands of that log, and returns the changes, the same on every node.
 //! - `leader`: how far records are committed, for `disk` and for `memory`; whether a batch may be appended;
-//!   where a follower goes on; who joins and who leaves the in-sync set, which several logs can share.
+//!   where a follower continues; which replicas join and leave the in-sync set, which several logs can share.
 //! - `follower`: which batches a follower takes, what it cuts off, how far it may be read.
-//! - `isr`: for whom the leader has to wait while the quorum has a change of the in-sync set. `minimum`:
+//! - `isr`: which replicas the leader waits for while a change of the in-sync set is pending. `minimum`:
 //!   whether such a set is enough.
 //! - `epochs`: up to where two logs are equal. `lag`: since when a follower lacks something.
-//! - `messages`, `packet`: what nodes say to each other, and its bytes. `notice`: about their health.
+//! - `messages`, `packet`: the messages between nodes, and their bytes. `notice`: the health of nodes.
 //!   `queue_request`: tasks for the queues of another node. `report`: disks, mirrors and readers of a node.
 //! - `collections`: B-trees and sorts with little machine code.
 //!

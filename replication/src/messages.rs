@@ -7,7 +7,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::epochs::{EpochStart, is_history};
 
-/// When a record of a topic is committed and may be read.
+/// The ack level of a topic: when a record is committed and may be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Level {
     /// When the record is on stable storage at every in-sync replica.
@@ -16,7 +16,7 @@ pub enum Level {
     Memory,
 }
 
-/// How far a replica has the log.
+/// The end offsets of a replica's log, in memory and on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Ends {
     /// The offset after the last record in memory.
@@ -64,7 +64,7 @@ pub struct Log<'a> {
 }
 
 impl Log<'_> {
-    /// Whether such a log is possible. It may come from another node.
+    /// Whether this state of a log is valid. It may come from another node.
     pub fn is_sane(&self) -> bool {
         let Ends { log_end, durable_end } = self.ends;
         let offsets = [0, self.start, self.high_watermark, log_end];

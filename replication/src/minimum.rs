@@ -9,7 +9,7 @@ use crate::quorum::voter::NodeId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Minimum {
     replicas: usize,
-    /// In a box, because most topics ask for no racks.
+    /// The rule for racks. It is boxed, because most topics have none.
     racks: Option<Box<Racks>>,
 }
 
@@ -26,7 +26,7 @@ impl Minimum {
         Minimum { replicas, racks: None }
     }
 
-    /// The replicas must also be in `needed` racks. A node whose rack has no name counts for none.
+    /// Also requires the replicas to be in `needed` racks. A node without a rack name counts for no rack.
     #[must_use]
     pub fn in_racks<'a>(self, needed: usize, nodes: impl Iterator<Item = (NodeId, &'a str)>) -> Minimum {
         if needed <= 1 {
@@ -59,7 +59,7 @@ impl Minimum {
         Some(sizes.iter().rev().skip(needed - 1).sum::<usize>().saturating_sub(1))
     }
 
-    /// Whether these different nodes are enough.
+    /// Whether these distinct nodes meet the minimum.
     pub fn is_met(&self, nodes: impl Iterator<Item = NodeId> + Clone) -> bool {
         let are_spread = |racks: &Racks| {
             let is_used = |rack: &&Vec<NodeId>| nodes.clone().any(|node| rack.contains(&node));

@@ -1,7 +1,7 @@
-//! What nodes say to each other about their health. `docs/wire.md` describes the packets.
+//! The messages between nodes about their health. `docs/wire.md` describes the packets.
 //!
-//! A notice is the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE). Earlier releases ignore that, so it
-//! needs no feature level.
+//! A notice is the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE). Earlier releases ignore an envelope,
+//! so a notice needs no feature level.
 
 #![expect(missing_docs, reason = "rkyv makes a field without documentation for each enum")]
 
@@ -15,12 +15,12 @@ use crate::quorum::voter::{Epoch, NodeId, Offset};
 /// The kind of the archive.
 const NOTICE: u8 = 5;
 
-/// What a symptom means for its node, the mildest first.
+/// The severity of a symptom, the mildest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub enum Severity {
-    /// An operator should know it.
+    /// The symptom is only reported to the operator.
     Note,
-    /// The node works, but gets no partitions back to lead.
+    /// The node works, but the leadership of partitions does not move back to it.
     Weak,
     /// The node cannot do a part of its work, so the cluster is degraded.
     Fault,
@@ -31,26 +31,27 @@ pub enum Severity {
 /// Something that is wrong with a node.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Symptom {
-    /// What it means.
+    /// How severe the symptom is.
     pub severity: Severity,
-    /// A word for programs, such as `disk_hangs`. The cause is text, so that later releases can add more.
+    /// A machine-readable name, such as `disk_hangs`. The cause is text, so that later releases can add more.
     pub cause: String,
-    /// For people: what is wrong, and what to do.
+    /// A human-readable message: what is wrong, and what to do.
     pub words: String,
 }
 
-/// What nodes say to each other about their health.
+/// A message between nodes about their health.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum Notice {
     /// The symptoms of the sender. The leader of the metadata quorum also passes on those of other nodes.
     Symptoms {
-        /// The node that has them.
+        /// The node that has the symptoms.
         node: NodeId,
         /// All symptoms of that node.
         symptoms: Vec<Symptom>,
     },
-    /// Before an answer that shortens the follower's log: the leader has been in sync since a leader epoch,
-    /// without a restart. So what it lacks of that epoch and of later ones was never acknowledged.
+    /// Sent before an answer that shortens the follower's log. The leader has been in sync since a leader
+    /// epoch, without a restart. So records of that epoch or a later one that the leader lacks were never
+    /// acknowledged.
     InSyncSince {
         /// The partition.
         partition: PartitionId,
@@ -127,7 +128,7 @@ mod tests {
         assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (267, 2_792_872_505));
     }
 
-    /// Any bytes are refused, are of another kind, or can be sent again.
+    /// Any input is refused, has another kind, or decodes to a notice that survives a round trip.
     #[test]
     fn fuzz_notice() {
         ringlog_fuzz::Target::new("notice").seeds(one_of_each().map(|seed| seed.encode())).run(|bytes| {

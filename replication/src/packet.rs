@@ -25,7 +25,7 @@ pub const HEADER_BYTES: usize = 8;
 /// The largest body: a command for a topic with the most partitions.
 pub const MAX_BODY_BYTES: usize = 1 << 20;
 
-/// The kind of a packet's archive, where a command has its own kind.
+/// The kind byte of a packet's archive. In a command, the same position has the command's kind.
 const PACKET: u8 = 0;
 
 /// The first packet of a connection. The receiver answers with [`Packet::Welcome`] or [`Packet::Refused`].
@@ -37,7 +37,7 @@ pub struct Hello {
     pub cluster: u128,
     /// The node that connects.
     pub from: Voter,
-    /// The number of its start.
+    /// The generation of the node that connects.
     pub generation: Generation,
     /// The node that the sender wants to reach.
     pub to: NodeId,
@@ -59,7 +59,7 @@ pub struct LogState {
 }
 
 impl LogState {
-    /// The leader epochs in the form of the state machines.
+    /// This state in the form that the state machines use.
     pub fn as_log(&self) -> Log<'_> {
         let LogState { start, high_watermark, ends, ref epochs } = *self;
         Log { start, high_watermark, ends, epochs }
@@ -82,11 +82,11 @@ pub enum Decision {
 /// A request to the leader of a partition: about a transaction, or for the audit topic.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum TransactionRequest {
-    /// A producer wants to write to a partition. For the coordinator of its transaction.
+    /// Asks the coordinator of a transaction whether a producer may write to a partition.
     Join {
         /// The transactional id.
         id: String,
-        /// The coordinator adds the partition.
+        /// Whether the coordinator adds the partition to the transaction.
         adds: bool,
         /// The producer.
         producer: i64,
@@ -95,7 +95,7 @@ pub enum TransactionRequest {
         /// The partition.
         partition: PartitionId,
     },
-    /// A transaction has ended. For the leader of one of its partitions.
+    /// Notifies the leader of a partition that a transaction has ended.
     End {
         /// The partition.
         partition: PartitionId,
@@ -111,7 +111,7 @@ pub enum TransactionRequest {
         /// The records are committed, and not aborted.
         is_commit: bool,
     },
-    /// Append a batch to the audit topic. Only in a cluster of level 2 or later.
+    /// Append a batch to the audit topic. Only in a cluster of feature level 2 or later.
     Audit {
         /// The batch.
         batch: Vec<u8>,
@@ -138,15 +138,15 @@ pub enum Packet {
     Handshake {
         /// The sender.
         from: Voter,
-        /// The addresses of all first nodes, in the order of their numbers.
+        /// The addresses of the cluster's initial nodes, in the order of their numbers.
         nodes: Vec<String>,
         /// The id of the cluster and its first voters, if the sender knows them.
         founding: Option<(u128, Vec<Voter>)>,
     },
-    /// Shows that the sender runs, when it has nothing else to send.
+    /// A heartbeat: shows that the sender is alive when it has nothing else to send.
     Beat {
         /// The epoch and the leader of the metadata quorum with its address, if the sender hears it. Nodes
-        /// without a vote learn of the leader from this, and those that were away learn its address.
+        /// without a vote learn of the leader from this, and nodes that were offline learn its address.
         leader: Option<(Epoch, Voter, String)>,
     },
     /// A message of the metadata quorum.
@@ -221,7 +221,8 @@ pub enum Packet {
         high_watermark: Offset,
         /// The start of the leader's log.
         start: Offset,
-        /// The leader waits until the batches are in the follower's memory, and not only for its disk.
+        /// Whether the follower must report as soon as the batches are in its memory, before they are on its
+        /// disk.
         is_awaited: bool,
     },
     /// A follower reports its ends.
@@ -340,7 +341,7 @@ mod tests {
         assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (1_122, 1_914_731_387));
     }
 
-    /// Any bytes are refused, or are a packet that can be sent again.
+    /// Any input is refused, or decodes to a packet that survives a round trip.
     #[test]
     fn fuzz_packet() {
         let bodies = one_of_each().into_iter().map(|packet| packet.encode(0).split_off(HEADER_BYTES));

@@ -1,4 +1,4 @@
-//! What a node asks the leader of a partition about its queues. `docs/wire.md` describes the packets.
+//! Requests to the leader of a partition about its queues. `docs/wire.md` describes the packets.
 //!
 //! The packets are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from feature level
 //! 3 on.
@@ -10,7 +10,7 @@ use crate::cluster::codec::{DecodeError, open, read, write};
 /// The kind of the archive.
 const QUEUE_REQUEST: u8 = 6;
 
-/// Some work for the queues of another shard. Replication does not look into it.
+/// Tasks for the queues of another shard. This crate does not interpret them.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct QueueRequest {
     /// What to do, as JSON.
@@ -22,9 +22,9 @@ pub struct QueueRequest {
 /// A request, or its result.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum QueuePacket {
-    /// A number for the answer, and the request.
+    /// A request, with a number that the answer repeats.
     Ask(u64, QueueRequest),
-    /// The same number, and the results as JSON.
+    /// The answer: the request's number, and the results as JSON.
     Answered(u64, String),
 }
 
@@ -64,7 +64,7 @@ mod tests {
         assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (56, 3_208_855_646));
     }
 
-    /// Any bytes are refused, are of another kind, or can be sent again.
+    /// Any input is refused, has another kind, or decodes to a packet that survives a round trip.
     #[test]
     fn fuzz_queue_request() {
         ringlog_fuzz::Target::new("queue_request").seeds(one_of_each().map(|seed| seed.encode())).run(

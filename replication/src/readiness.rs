@@ -13,22 +13,23 @@ const READINESS: u8 = 3;
 /// An operator's decision (`cluster upgrade --hold`) that the feature level must not rise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub struct Hold {
-    /// Counts the decisions. All nodes take over the newest one.
+    /// Counts the operator's decisions. All nodes adopt the one with the highest number.
     pub number: u64,
-    /// The level must not rise.
+    /// Whether the feature level must not rise.
     pub is_on: bool,
 }
 
 /// The report about feature levels that nodes send to each other regularly.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Readiness {
-    /// The version of the sender's software, for people.
+    /// The version of the sender's software, for display.
     pub software: String,
-    /// The newest level that the sender knows.
+    /// The newest feature level that the sender knows.
     pub newest: Level,
-    /// The level that its data directory names. An earlier release refuses that directory.
+    /// The feature level that is stored in the sender's data directory. An earlier release refuses that
+    /// directory.
     pub stored: Level,
-    /// From the leader of the metadata quorum: the level that each directory has to name next.
+    /// Set by the leader of the metadata quorum: the feature level that each node must store next.
     pub wanted: Level,
     /// See [`Hold`].
     pub hold: Hold,
@@ -68,7 +69,7 @@ mod tests {
         assert_eq!(Readiness::decode(&bytes[HEADER_BYTES..]), Ok(Some(example())));
     }
 
-    /// Any bytes are refused, are of another kind, or can be sent again.
+    /// Any input is refused, has another kind, or decodes to a packet that survives a round trip.
     #[test]
     fn fuzz_readiness() {
         let seed = example().encode().split_off(HEADER_BYTES);

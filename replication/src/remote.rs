@@ -1,5 +1,5 @@
-//! What a leader says about the part of its log that an object store has. `docs/wire.md` describes the
-//! packet.
+//! The packet in which a leader describes the part of its log that is in an object store. `docs/wire.md`
+//! describes the packet.
 //!
 //! The packet is the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and is sent from feature level 8
 //! on.
@@ -13,16 +13,16 @@ use crate::quorum::voter::Epoch;
 /// The kind of the archive.
 const REMOTE: u8 = 9;
 
-/// The remote part of a log. Replication does not look into its bytes.
+/// The remote part of a log. This crate does not interpret its bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct RemotePacket {
     /// The log.
     pub partition: PartitionId,
     /// The epoch of the sender's leadership.
     pub leader_epoch: Epoch,
-    /// The remote part, as a checkpoint has it.
+    /// The remote part, encoded as in a checkpoint.
     pub part: Vec<u8>,
-    /// The producers with batches that only the object store has, as a checkpoint has them.
+    /// The producers with batches that only the object store has, encoded as in a checkpoint.
     pub producers: Vec<u8>,
 }
 
@@ -62,7 +62,7 @@ mod tests {
         assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (57, 3_483_048_132));
     }
 
-    /// Any bytes are refused, are of another kind, or can be sent again.
+    /// Any input is refused, has another kind, or decodes to a packet that survives a round trip.
     #[test]
     fn fuzz_remote_packet() {
         ringlog_fuzz::Target::new("remote_packet").seeds([example()]).run(|bytes| {

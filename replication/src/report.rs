@@ -1,4 +1,4 @@
-//! What nodes ask each other about their disks and mirrors, and say about their leaders and readers.
+//! Requests between nodes about their disks and mirrors, and notifications about their leaders and readers.
 //! `docs/wire.md` describes the packets.
 //!
 //! The packets are the payload of an [`ENVELOPE`](crate::backlog::ENVELOPE), and are sent from feature level
@@ -19,18 +19,18 @@ pub enum NodeRequest {
     Usage,
     /// The progress of the node's mirrored partitions. The answer is JSON.
     Mirrors,
-    /// Other nodes are about to lead these partitions, or all of them if there are none. The receiver holds
-    /// new batches back for a moment, and answers without any bytes when the others are committed.
+    /// Other nodes are about to lead these partitions, or all partitions if the list is empty. The receiver
+    /// holds new batches back for a moment, and sends an empty answer when its earlier batches are committed.
     HandOver(Vec<PartitionId>),
-    /// A step of a restore point, or another request about the object store. Request and answer are JSON.
-    /// Only from level 8 on.
+    /// A step of a restore point, or another request about the object store. Request and answer are JSON. It
+    /// needs feature level 8.
     Remote(String),
 }
 
 /// A request, its answer, or a notification without an answer.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum ReportPacket {
-    /// A number for the answer, and the request.
+    /// A request, with a number that the answer repeats.
     Ask(u64, NodeRequest),
     /// The number of the request, and its answer.
     Answered(u64, Vec<u8>),
@@ -118,7 +118,7 @@ mod tests {
         assert_eq!((bytes.len(), crc32c::crc32c(&bytes)), (238, 3_447_910_108));
     }
 
-    /// Any bytes are refused, are of another kind, or can be sent again.
+    /// Any input is refused, has another kind, or decodes to a packet that survives a round trip.
     #[test]
     fn fuzz_report() {
         ringlog_fuzz::Target::new("report").seeds(one_of_each()).run(|bytes| {

@@ -22,7 +22,7 @@ impl Cluster {
     }
 
     /// Tries a command of a client or an operator on a copy, and returns the invariant that it would break.
-    /// In the log, such a command would end all nodes, and again at each start.
+    /// If such a command got into the log, it would crash all nodes, and again at each restart.
     pub fn would_break(&self, command: &Command) -> Option<(PartitionId, &'static str)> {
         let mut copy = self.touched_by(command)?;
         let changes = copy.execute(command).ok()?;
@@ -47,7 +47,7 @@ impl Cluster {
                 let all = self.partitions.iter().map(|(id, known)| (*id, known));
                 all.filter(|(_, known)| known.leader == Some(*node)).collect()
             }
-            // These commands leave no changed partition.
+            // These commands change no partition that exists afterwards.
             Command::DeleteTopic { .. }
             | Command::Leave { .. }
             | Command::Voters(_)
@@ -57,7 +57,7 @@ impl Cluster {
             | Command::ChangeSettings(_)
             | Command::ReplaceSettings { .. }
             | Command::SetLevel(_) => return None,
-            // Nodes report facts with these, so a refusal would not help.
+            // With these commands, nodes report facts, so a refusal would not help.
             Command::Snapshot(_)
             | Command::Register { .. }
             | Command::Fence { .. }
@@ -192,7 +192,7 @@ pub(super) mod tests {
     #[test]
     fn a_trial_finds_what_would_end_all_nodes() {
         let (sound, partition) = (cluster_with(3), PartitionId { topic: 2, index: 0 });
-        // No known command breaks a sound state.
+        // No known command breaks a valid state, so the test begins with an invalid one.
         let mut wrong = sound.clone();
         wrong.partitions.get_mut(&partition).unwrap().isr.insert(9);
         let reassign = Command::Reassign { partition, replicas: vec![3, 2, 1] };

@@ -130,7 +130,7 @@ pub fn decode(bytes: &[u8]) -> Result<Command, DecodeError> {
     })
 }
 
-/// Whether an entry is a snapshot of a level that this release knows. It may take long to decode.
+/// Whether an entry is a snapshot of a level that this release knows. A snapshot may take long to decode.
 pub fn is_snapshot(bytes: &[u8]) -> bool {
     matches!(open_entry(bytes), Ok((_, 0, _)))
 }

@@ -25,23 +25,23 @@ pub enum Command {
         node: NodeId,
         /// The node's addresses, its data directory and so on.
         info: NodeInfo,
-        /// Whether its last stop was clean, with everything in memory written to the disk.
+        /// Whether the node's last shutdown was clean, with everything in memory written to the disk.
         stopped_in_order: bool,
-        /// The replicas in which its recovery found corruption.
+        /// The replicas in which the node's recovery found corruption.
         damaged: BTreeSet<PartitionId>,
     },
     /// The controller no longer hears from a node, or the node is about to stop.
     Fence {
         /// The node.
         node: NodeId,
-        /// The start that is meant: the node may have registered again since.
+        /// The generation of the node that is fenced. The node may have registered again since.
         generation: Generation,
     },
     /// A node has applied the log up to its own registration, and can lead.
     Unfence {
         /// The node.
         node: NodeId,
-        /// The start that is meant.
+        /// The generation with which the node has registered.
         generation: Generation,
     },
     /// Removes a node from the cluster.
@@ -60,7 +60,7 @@ pub enum Command {
     DiskFull {
         /// The node.
         node: NodeId,
-        /// The start that is meant.
+        /// The generation of the node that reports.
         generation: Generation,
         /// Whether there is no space.
         is_full: bool,
@@ -92,7 +92,8 @@ pub enum Command {
     GrowTopic {
         /// The id of the topic.
         topic: TopicId,
-        /// How many partitions the proposer saw. Two requests at the same time could otherwise add both.
+        /// How many partitions the proposer saw. Two requests at the same time could otherwise both add
+        /// partitions.
         present: u32,
         /// The replicas of each new partition.
         replicas: Vec<Vec<NodeId>>,
@@ -105,8 +106,8 @@ pub enum Command {
         leader_epoch: Epoch,
         /// The partition epoch that the proposal is based on.
         partition_epoch: u32,
-        /// The members, each with the start in which it caught up. A replica that has started again since may
-        /// lack some of those records (KIP-903).
+        /// The members, each with the generation in which it caught up. A replica that has started again
+        /// since may lack some of those records (KIP-903).
         members: Vec<(NodeId, Generation)>,
     },
     /// Moves the leadership to the first replica that is in sync and not avoided.
@@ -136,14 +137,14 @@ pub enum Command {
         partition: PartitionId,
         /// The node.
         node: NodeId,
-        /// The start that is meant.
+        /// The generation of the node that reports.
         generation: Generation,
     },
     /// A node needs ids for its producers.
     AllocateProducerIds {
         /// The node.
         node: NodeId,
-        /// The start that is meant.
+        /// The generation of the node that asks.
         generation: Generation,
     },
     /// The voters have changed. The quorum uses the new voters from the moment when this entry was appended.
@@ -154,8 +155,8 @@ pub enum Command {
         /// The node that leads.
         node: NodeId,
     },
-    /// Raises the feature level of the cluster. Each node knows the new level, and its data directory says
-    /// so.
+    /// Raises the feature level of the cluster. Each node knows the new level, and has stored it in its data
+    /// directory.
     SetLevel(Level),
     /// Changes users, ACLs and quotas.
     ChangeAccess(AccessChanges),
@@ -177,7 +178,7 @@ pub enum Command {
     },
     /// Changes settings and goals of the cluster.
     ChangeSettings(SettingChanges),
-    /// Changes entries among the settings, unless another change was faster.
+    /// Changes entries of the settings, but only if they still have the values in `seen`.
     ReplaceSettings {
         /// The values that the proposer saw.
         seen: SettingChanges,
@@ -272,7 +273,7 @@ pub enum Refusal {
     NotEligible,
     /// The partition has a leader, so an unclean election could only lose records.
     HasLeader,
-    /// The voters of the metadata quorum cannot change so now.
+    /// The voters of the metadata quorum cannot be changed in this way now.
     Voters(VoterChangeError),
     /// The leader of the quorum cannot read the command, or it would break an invariant. Nodes that know only
     /// level 1 cannot read this refusal.

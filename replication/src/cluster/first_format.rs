@@ -1,4 +1,4 @@
-//! What clusters of feature level 1 store about a node. It has a field for the address of each protocol.
+//! The stored form of a node at feature level 1. This format has a field for the address of each protocol.
 
 use std::collections::BTreeMap;
 

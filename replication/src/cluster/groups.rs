@@ -32,7 +32,7 @@ impl Logs {
     }
 }
 
-/// Groups by name. None is empty.
+/// Groups by name. The map contains no empty group.
 pub type Groups = BTreeMap<Arc<str>, Arc<Group>>;
 
 /// A group. Its settings can exist before its first queue.
@@ -54,7 +54,7 @@ pub struct Group {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[rkyv(with = AsVec)]
     pub config: BTreeMap<String, String>,
-    /// By the id of the topic.
+    /// The group's queues, by the id of their topic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[rkyv(with = AsVec)]
     pub queues: BTreeMap<u64, QueueEntry>,
@@ -69,7 +69,7 @@ pub struct QueueEntry {
     /// A random number. The state logs name the queue by it, so a new queue never gets the state of a deleted
     /// one.
     pub id: u64,
-    /// The number of partitions at its creation. Later partitions begin at their first record.
+    /// The number of partitions when the queue was created. Later partitions begin at their first record.
     pub partitions: u32,
     /// Where the queue begins in these partitions.
     pub from: QueueStart,
@@ -90,7 +90,7 @@ pub enum QueueStart {
 }
 
 impl Group {
-    /// At least the space that the group takes with this name in a snapshot, in bytes.
+    /// An upper bound of the bytes that the group takes in a snapshot under this name.
     pub fn bytes(&self, name: &str) -> usize {
         let of_settings: usize = self.config.iter().map(|(key, value)| 16 + key.len() + value.len()).sum();
         32 + name.len() + of_settings + 48 * self.queues.len()

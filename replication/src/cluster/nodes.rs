@@ -42,8 +42,8 @@ impl Cluster {
         self.change_partitions_of(node, &mut changes, |cluster, id, partition| {
             let settings = cluster.settings(id);
             if has_new_disk {
-                // The starts of a new disk are counted from 1 again. So only a new partition epoch shows that
-                // a proposal means the old disk.
+                // The generations of a new disk begin at 1 again. So only a new partition epoch can
+                // invalidate a proposal that refers to the old disk.
                 partition.partition_epoch += 1;
             }
             if has_new_disk || damaged.contains(&id) {
@@ -108,7 +108,7 @@ impl Cluster {
         Ok(self.hand_over(node))
     }
 
-    /// If the node is to be avoided now, others lead its partitions where that is possible.
+    /// If the node is now avoided, elects other leaders for its partitions where that is possible.
     fn hand_over(&mut self, node: NodeId) -> Vec<Change> {
         let mut changes = vec![Change::Node(node)];
         self.change_partitions_of(node, &mut changes, |cluster, _, partition| {

@@ -18,7 +18,8 @@ pub(super) fn take_out(partition: &mut Partition, node: NodeId, minimum: &Minimu
 }
 
 /// Removes a replica that has lost records. It gets them again from another replica. If the partition has no
-/// other replica, this one stays eligible, and its node serves the intact records. An empty disk has none.
+/// other replica, this one stays eligible, and its node serves the intact records. This exception does not
+/// apply to an empty disk.
 pub(super) fn take_out_lost(partition: &mut Partition, node: NodeId, is_empty: bool) {
     let is_only_copy = partition.replicas == [node] && !is_empty;
     if is_only_copy {
@@ -169,8 +170,8 @@ impl Cluster {
     }
 }
 
-/// Ends a move: removes the old replicas when all new ones are in sync, and enough of the remaining ones.
-/// Before that, the partition would have fewer copies than the topic requires.
+/// Ends a move: removes the old replicas when all new replicas are in sync, and enough of the remaining
+/// replicas are in sync. An earlier removal would leave fewer copies than the topic requires.
 fn end_move(partition: &mut Partition, minimum: &Minimum) {
     let staying = partition.isr.difference(&partition.removing).copied();
     let are_added = partition.adding.is_subset(&partition.isr) || mutant("removed-before-added");

@@ -1,7 +1,7 @@
 //! The settings of a cluster, and the goals that the leader of its quorum works towards.
 //!
-//! Both are texts in one map, which the metadata log changes without a look into them. So a later release can
-//! add keys without a new feature level, if nodes that ignore them do no harm.
+//! Settings and goals are strings in one map, and the metadata log does not interpret them. So a later
+//! release can add keys without a new feature level, if nodes that ignore them do no harm.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -19,7 +19,7 @@ pub const MOVE_DISK_PERCENT: &str = "move.disk.percent";
 const DEFAULT_DISK_PERCENT: u64 = 85;
 /// Whether the cluster balances itself from time to time.
 pub const BALANCE_AUTO: &str = "balance.auto";
-/// The time after which a node that stays offline is emptied.
+/// The time after which a node that stays offline is decommissioned.
 pub const REPLACE_AFTER: &str = "replace.after";
 /// The nodes that store no topics.
 pub const REPLICAS_NONE: &str = "replicas.none";
@@ -28,11 +28,11 @@ pub const VOTERS: &str = "voters";
 /// All keys that operators set, besides the rates of single nodes.
 pub const KEYS: [&str; 6] =
     [BALANCE_AUTO, MOVE_DISK_PERCENT, MOVE_RATE, REPLACE_AFTER, REPLICAS_NONE, VOTERS];
-/// An operator has cancelled the last balance.
+/// The key that records that an operator has cancelled the last balance.
 pub const BALANCE_CANCELLED: &str = "balance.cancelled";
 /// The keys of goals begin with this. Operators do not set them as settings.
 const GOAL: &str = "goal.";
-/// All shards and nodes are to have about as many replicas and leaders.
+/// The key of the goal that all shards and nodes have about the same number of replicas and leaders.
 pub const BALANCING: &str = "goal.balancing";
 const LEAVING: &str = "goal.leaving.";
 
@@ -65,7 +65,7 @@ pub fn move_rate_of(node: NodeId) -> String {
 pub struct Settings(pub BTreeMap<String, String>);
 
 impl Settings {
-    /// What operators have set.
+    /// The settings that operators have set.
     pub fn of_operators(&self) -> impl Iterator<Item = (&String, &String)> {
         self.0.iter().filter(|(key, _)| key.starts_with(MOVE_RATE) || KEYS.contains(&key.as_str()))
     }
@@ -75,7 +75,7 @@ impl Settings {
         self.0.keys().filter(|key| key.starts_with(GOAL))
     }
 
-    /// The entries whose keys begin with a prefix, without it.
+    /// The entries whose keys begin with `prefix`. The returned keys do not have the prefix.
     pub fn under<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a String)> {
         let later = self.0.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         later.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
@@ -86,7 +86,7 @@ impl Settings {
         self.0.contains_key(key)
     }
 
-    /// The nodes that are to have no replicas.
+    /// The nodes that are being decommissioned.
     pub fn leaving(&self) -> impl Iterator<Item = NodeId> {
         self.0.keys().filter_map(|key| key.strip_prefix(LEAVING)?.parse().ok())
     }
@@ -96,7 +96,7 @@ impl Settings {
         self.0.get(&leaving(node))?.parse().ok()
     }
 
-    /// The nodes in a setting that is a list of them.
+    /// Reads a setting whose value is a list of nodes.
     pub fn nodes(&self, key: &str) -> impl Iterator<Item = NodeId> {
         self.0.get(key).into_iter().flat_map(|list| list.split(',')).filter_map(|node| node.parse().ok())
     }

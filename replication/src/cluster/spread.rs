@@ -1,6 +1,6 @@
 //! Racks and machines: which nodes can fail together, and which voters survive that best.
 //!
-//! A node registers both names in one text, so nodes of earlier releases store them too.
+//! A node registers its rack and its machine in one string, so that nodes of earlier releases store both.
 
 use std::collections::BTreeMap;
 
@@ -31,10 +31,10 @@ pub fn leader_racks(settings: &BTreeMap<String, String>) -> impl Iterator<Item =
         .filter(|name| !name.is_empty())
 }
 
-/// Between the rack and the machine. No name has a control character.
+/// Separates the rack from the machine. No name contains a control character.
 const SEPARATOR: char = '\n';
 
-/// Where a node is. An empty name is unknown, and is shared with no other node.
+/// The rack and the machine of a node. An empty name is unknown, and is shared with no other node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place<'a> {
     /// The node's rack, zone or site.
@@ -60,18 +60,18 @@ impl NodeInfo {
 }
 
 impl Cluster {
-    /// Where a node is. Unknown for one that is not registered.
+    /// The rack and the machine of a node. Both are unknown if the node is not registered.
     pub fn place_of(&self, node: NodeId) -> Place<'_> {
         self.nodes.get(&node).map(|known| known.info.place()).unwrap_or_default()
     }
 
-    /// What a committed record needs of these replicas.
+    /// The minimum of in-sync replicas for a topic with these settings and replicas.
     pub fn minimum_of(&self, settings: &TopicSettings, replicas: &[NodeId]) -> Minimum {
         let racks = replicas.iter().map(|node| (*node, self.place_of(*node).rack));
         Minimum::of(settings.min_insync as usize).in_racks(min_racks(&settings.others), racks)
     }
 
-    /// What a committed record needs of the replicas of a partition.
+    /// The minimum of in-sync replicas for a partition.
     pub fn minimum(&self, id: PartitionId, partition: &Partition) -> Minimum {
         self.minimum_of(self.settings(id), &partition.replicas)
     }
@@ -128,8 +128,9 @@ impl Cluster {
         })
     }
 
-    /// The voters after the next step towards those that survive most: the loss of a machine, then that of a
-    /// rack, then that of most nodes. `None`: no others are better. `leader` stays, and `ready` can be added.
+    /// Adds or removes one voter, as a step towards the most fault-tolerant set. Surviving the loss of a
+    /// machine matters most, then the loss of a rack, then the number of nodes that may fail. `None` if no
+    /// set is better. `leader` stays a voter, and the nodes in `ready` can be added.
     pub fn better_spread(&self, voters: &Voters, leader: NodeId, ready: &[Voter]) -> Option<Voters> {
         let strength = |nodes: &[NodeId]| {
             let (spare, (machine, rack)) = (nodes.len().saturating_sub(1) / 2, self.most_together(nodes));
@@ -162,7 +163,8 @@ mod tests {
     use crate::cluster::apply::tests::cluster_with;
     use crate::cluster::placement::{Usage, balance, place};
 
-    /// A node for each word, which is a letter for the rack and perhaps one for the machine.
+    /// A cluster with one node for each word. A word has a letter for the rack, and perhaps one for the
+    /// machine.
     fn cluster(places: &str) -> Cluster {
         let mut cluster = cluster_with(0);
         let first = cluster.nodes[&1].clone();
@@ -175,7 +177,7 @@ mod tests {
         cluster
     }
 
-    /// The voters in the end, if the first `founders` vote in the beginning.
+    /// The voters after all steps of `better_spread`, if the first `founders` nodes vote at the start.
     fn settled(places: &str, founders: u32, leader: NodeId) -> Vec<NodeId> {
         let (cluster, voter) = (cluster(places), |node| Voter { node, data: node.into() });
         let mut voters = Voters::from_iter((1..=founders).map(voter));

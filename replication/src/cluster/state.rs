@@ -50,15 +50,15 @@ pub const NODES: &str = "nodes";
 /// What a node reports about itself when it registers.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// The id of its data directory.
+    /// The id of the node's data directory.
     pub data: DataId,
-    /// The number of its start.
+    /// The node's generation: the number of this start.
     pub generation: Generation,
-    /// A random number of its start. If the directory is an old copy, a later start of the original can have
-    /// had the same `generation`.
+    /// A random id of this start. If the directory is an old copy, a later start of the original can have had
+    /// the same `generation`.
     pub start_id: u64,
-    /// The node's address for each kind of client, such as [`NATIVE`]. One is missing if the node does not
-    /// listen for those, or listens on all addresses of its machine.
+    /// The node's address for each kind of client, such as [`NATIVE`]. An address is missing if the node has
+    /// no such listener, or listens on all addresses of its machine.
     #[rkyv(with = AsVec)]
     pub listeners: BTreeMap<String, String>,
     /// How many shards the node has.
@@ -77,7 +77,7 @@ impl NodeInfo {
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Node {
-    /// The data of its last registration.
+    /// The data of the node's last registration.
     pub info: NodeInfo,
     /// The node is not reachable or not ready. It leads no partition and is in no in-sync set.
     pub is_fenced: bool,
@@ -146,7 +146,8 @@ impl Partition {
         self.replicas.iter().copied().filter(|node| !self.removing.contains(node))
     }
 
-    /// The replicas from before its move. Their order is not stored, so the leader is first, and stays.
+    /// The replicas that the partition had before its move. Their order is not stored, so the leader is put
+    /// first and keeps leading.
     pub fn origin(&self) -> Vec<NodeId> {
         let mut nodes =
             Vec::from_iter(self.replicas.iter().copied().filter(|node| !self.adding.contains(node)));
@@ -163,7 +164,7 @@ impl Partition {
 /// The state that all nodes of a cluster share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
-    /// The feature level, which says what the nodes may write.
+    /// The feature level, which determines what the nodes may write.
     pub level: Level,
     /// All registered nodes.
     pub nodes: BTreeMap<NodeId, Node>,
@@ -177,7 +178,7 @@ pub struct Cluster {
     pub last_topic_id: TopicId,
     /// The first producer id that is not in use.
     pub next_producer_id: u64,
-    /// Users, ACLs and quotas. The cluster does not look into these texts.
+    /// Users, ACLs and quotas. The cluster does not interpret these strings.
     pub access: BTreeMap<String, String>,
     /// The settings and queues of groups.
     pub groups: Groups,
@@ -211,7 +212,8 @@ impl Cluster {
         self.nodes.get(&node).is_some_and(|node| !node.is_fenced)
     }
 
-    /// Whether another state is equal to this one, if its partitions are. Only their number is compared.
+    /// Whether two states are equal apart from their partitions. Of the partitions, only the number is
+    /// compared.
     pub fn is_same_but_for_partitions(&self, other: &Cluster) -> bool {
         let Cluster {
             level,
@@ -265,7 +267,7 @@ impl Cluster {
         assert_eq!(self.broken_invariant(id, partition), None, "{id:?}: {partition:?}");
     }
 
-    /// The first of these invariants that a partition breaks.
+    /// The first invariant at the head of this file that a partition breaks.
     pub(super) fn broken_invariant(&self, id: PartitionId, partition: &Partition) -> Option<&'static str> {
         let Partition { replicas, leader, isr, elr, .. } = partition;
         let is_committing = self.is_committing(id, partition);

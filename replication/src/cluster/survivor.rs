@@ -1,12 +1,11 @@
-//! What is left of a cluster when all but one of its disks are lost: the state with which the node that is
-//! left begins a new cluster.
+//! Builds the state of a new cluster from the one node that survives when all other disks are lost.
 //!
 //! Invariants:
-//! - That node leads each partition. Its replica is the log from now on.
+//! - The surviving node leads each partition. Its replica is the log from now on.
 //! - No leader epoch of the old cluster is used again, not even one that this node has never learned.
 //!   Otherwise two records could have the same offset and the same epoch.
-//! - The other nodes keep their places, without their disks. So a node that starts with its number and an
-//!   empty disk gets its replicas again.
+//! - The other nodes stay assigned to their partitions, although their disks are lost. So a node that starts
+//!   with its number and an empty disk gets its replicas again.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +29,8 @@ pub fn is_complete(partition: &Partition, node: NodeId) -> bool {
     partition.isr.contains(&node) || partition.elr.contains(&node)
 }
 
-/// The state of the new cluster. `known` is the last one that the node knows of the old cluster, and `logs`
-/// has all partitions on its disk. The others begin empty.
+/// The state of the new cluster. `known` is the last state that the node knows of the old cluster, and `logs`
+/// has all partitions on its disk. The other partitions begin empty.
 pub fn survivor(known: &Cluster, me: Voter, logs: &BTreeMap<PartitionId, Remnant>) -> Cluster {
     let mut cluster = Cluster { voters: [me].into_iter().collect(), ..known.clone() };
     // This node registers at its next start.
@@ -60,7 +59,7 @@ fn replicas(partition: &Partition, me: NodeId, log: Option<&Remnant>) -> Vec<Nod
     }
     let mut replicas: Vec<NodeId> = partition.target().collect();
     if !replicas.contains(&me) {
-        // Another node had this place. If there is a log, it was about to be moved away.
+        // The partition is assigned to other nodes. A log on this disk was about to be moved away.
         match (log, replicas.first_mut()) {
             (None, Some(first)) => *first = me,
             _ => replicas.push(me),

@@ -19,16 +19,16 @@ const STEP: usize = 100;
 /// A command that is being applied. Nothing else may change the cluster meanwhile.
 pub struct Sweep<'a> {
     command: &'a Command,
-    /// The partitions that have had their step, as they will be.
+    /// The new state of the partitions that the steps have processed so far.
     partitions: BTreeMap<PartitionId, Partition>,
     changes: Vec<Change>,
 }
 
-/// What a sweep leaves.
+/// The result of a sweep.
 pub struct Swept {
     /// What the command has changed.
     pub changes: Vec<Change>,
-    /// The partitions as they were. To free them takes steps too.
+    /// The old partitions. The caller should free them in steps too.
     pub replaced: BTreeMap<PartitionId, Partition>,
 }
 

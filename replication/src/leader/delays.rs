@@ -4,11 +4,11 @@ use crate::lag::Lag;
 
 /// A follower has stalled when its delay is this many times the usual one.
 const TIMES_USUAL: u64 = 10;
-/// After its first stall, a follower must keep up for this many milliseconds. Each further stall doubles
-/// that.
+/// After its first stall, a follower must keep up for this many milliseconds before it may rejoin. Each
+/// further stall doubles this time.
 const FIRST_CALM_MS: u64 = 1_000;
 const LONGEST_CALM_MS: u64 = 8_000;
-/// A follower is awaited again after this many milliseconds, also if it has never kept up for long. Otherwise
+/// A follower is awaited again after this many milliseconds, even if it has never kept up for long. Otherwise
 /// a busy machine could cost a partition one replica forever.
 pub const LONGEST_PROBATION_MS: u64 = 30_000;
 /// After this many milliseconds without a stall, the next one counts as the first.
@@ -52,7 +52,7 @@ pub(super) struct Stalls {
 /// The time after a stall in which a follower must show that it keeps up.
 #[derive(Debug, Default)]
 pub(super) struct Probation {
-    /// `None`: the follower has not stalled since it last joined.
+    /// When the probation began. `None`: the follower has not stalled since it last joined.
     began_ms: Option<u64>,
     /// When the follower was last late.
     late_at_ms: u64,
@@ -70,7 +70,7 @@ impl Probation {
         self.late_at_ms = now_ms;
     }
 
-    /// The follower is a member again.
+    /// Ends the probation, because the follower is in the in-sync set again.
     pub fn end(&mut self) {
         self.began_ms = None;
     }

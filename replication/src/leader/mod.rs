@@ -1,15 +1,15 @@
 //! The leader of one partition. It knows how far each replica has the log, which replicas are in sync, and
 //! which records are committed.
 //!
-//! A node without followers also calls this for each of its commits. There is no separate code for a single
-//! node, and [`Leader::synced`] costs only a few instructions there.
+//! A node without followers also uses this state machine for each of its commits. There is no separate code
+//! for a single node, and [`Leader::synced`] costs only a few instructions there.
 //!
 //! Invariants:
 //! - The high watermark is the smallest end of the leader and the maximal in-sync set, and never decreases.
 //!   So each replica that may be elected has all acknowledged records.
-//! - It does not advance while the committed in-sync set is below its [`Minimum`]. So replicas that
-//!   leave the set in that time still have all committed records. They are the *eligible leader replicas* of
-//!   KIP-966.
+//! - The high watermark does not advance while the committed in-sync set is below its [`Minimum`]. So
+//!   replicas that leave the set in that time still have all committed records. They are the *eligible leader
+//!   replicas* of KIP-966.
 //! - Reports from an earlier incarnation of a node do not count for a later one.
 
 mod delays;
@@ -29,12 +29,12 @@ use crate::lag::Lag;
 use crate::messages::{Answer, Attach, Attachment, Ends, Level, Log};
 use crate::minimum::Minimum;
 
-/// A member that has lacked records for longer leaves the in-sync set, in milliseconds. This is also how long
-/// a slow replica can delay acknowledgements, if they cannot do without it: see `stalls.rs`.
+/// A member that has lacked records for more than this many milliseconds leaves the in-sync set. This is also
+/// how long a slow replica can delay acknowledgements that need it: see `stalls.rs`.
 pub const MAX_LAG_MS: u64 = 2_000;
-/// A node that has sent nothing for longer leaves the in-sync set, in milliseconds.
+/// A node that has sent nothing for more than this many milliseconds leaves the in-sync set.
 pub const MAX_SILENCE_MS: u64 = 1_000;
-/// A replica with a smaller lag, in milliseconds, may join: the high watermark then waits for it.
+/// A replica whose lag is at most this many milliseconds may join: the high watermark then waits for it.
 const NEAR_MS: u64 = 200;
 
 /// The in-sync set is too small to commit anything. The batch was not appended, and the client may send it
@@ -80,8 +80,7 @@ struct Follower {
     is_attached: bool,
     /// The last report of this incarnation. It stays valid when the connection is lost.
     ends: Ends,
-    /// The end of the log when this leader began to measure the lag, which says nothing about earlier
-    /// records.
+    /// The end of the log when this leader began to measure the lag. The lag does not cover earlier records.
     measured_from: i64,
     lag: Lag,
     stalls: Stalls,
@@ -127,7 +126,7 @@ pub struct Leader {
     leader_epoch: i32,
     level: Level,
     own: Ends,
-    /// Up to where `memory` and `disk` requests may be acknowledged.
+    /// The offsets up to which `memory` and `disk` requests may be acknowledged.
     watermarks: Ends,
     /// The high watermark waits for no follower.
     is_alone: bool,
@@ -169,7 +168,7 @@ impl Leader {
         leader
     }
 
-    /// What a committed record needs.
+    /// The minimum of in-sync replicas that a commit needs.
     pub fn minimum(&self) -> &Minimum {
         self.in_sync.minimum()
     }
@@ -209,7 +208,7 @@ impl Leader {
         self.in_sync.is_too_small() && self.in_sync.members().len() == 1
     }
 
-    /// Whether this start of a follower has attached, and has not received all records since.
+    /// Whether this incarnation of a follower has reported its ends, and its log ends before the leader's.
     pub fn lacks_records(&self, node: u32, incarnation: u64) -> bool {
         let ends = self
             .followers
@@ -386,14 +385,14 @@ impl Leader {
         })
     }
 
-    /// Whether a replica has lacked records for longer than one that almost keeps up.
+    /// Whether a replica's lag is above `NEAR_MS`, so that it does not keep up.
     pub fn falls_back(&self, node: u32, now_ms: u64) -> bool {
         self.followers.iter().any(|follower| follower.node == node && follower.lag.ms(now_ms) > NEAR_MS)
     }
 
     /// Whether nothing changes without an event: no time limit runs, and no proposal is open. Then
-    /// [`Leader::review`] is needed only after the next event, which may also be that a node falls silent, or
-    /// is heard again.
+    /// [`Leader::review`] is needed only after the next event, which may also be that a node stops or resumes
+    /// sending.
     pub fn is_settled(&self) -> bool {
         let is_settled = |follower: &Follower| match self.is_member(follower.node) {
             true => follower.lag.is_none() && follower.awaited == Some(follower.attachment.incarnation),
@@ -483,13 +482,13 @@ fn answer((level, epoch): (Level, i32), ours: &Log<'_>, theirs: &Log<'_>) -> Ans
         // No epoch can have been merged, so the logs differ wherever both have records. If some of those are
         // committed, this leader has lost them, and the follower refuses the cut.
         (None, Level::Disk) if has_all_epochs => theirs.high_watermark.min(ours.start.max(theirs.start)),
-        // All logs have the same committed records on disk. A replica without a common epoch was away for
-        // very long. It has no committed records above its own high watermark.
+        // All logs have the same committed records on disk. A replica without a common epoch was offline for
+        // a long time. It has no committed records above its own high watermark.
         (None, Level::Disk) => theirs.high_watermark,
         // Records that were committed in memory are lost if all members have crashed.
         (None, Level::Memory) => theirs.start,
     };
-    // The last two cases are only possible in memory: the leader has crashed and lost records.
+    // The last two cases need the ack level `memory`: the leader has crashed and lost records.
     if equal_until < ours.start || equal_until < theirs.start || equal_until > ours.ends.log_end {
         Answer::ResetAt(ours.start)
     } else if equal_until < their_end {

@@ -4,7 +4,8 @@
 //! The caller gives each event of the metadata to all logs of a partition at once.
 //!
 //! Invariants:
-//! - A replica leaves the set if one log wants that. It joins if all logs do, for the same incarnation.
+//! - A replica leaves the set if one log wants that. It joins if all logs want that, for the same
+//!   incarnation.
 //! - All logs have the same set and the same pending proposal. So each waits for every replica that may be
 //!   elected.
 
@@ -51,7 +52,7 @@ impl Leader {
 /// `heard_at_ms` returns when a node last sent anything, for any partition.
 ///
 /// # Panics
-/// If there is no log, or if the logs have not got the same events of the metadata.
+/// If there is no log, or if the logs have not received the same metadata events.
 pub fn review_logs(
     logs: &mut [&mut Leader],
     now_ms: u64,
@@ -74,8 +75,8 @@ pub fn review_logs(
     first.in_sync.due(first.leader_epoch, now_ms)
 }
 
-/// [`Leader::remove_stalled`] for a partition with several logs. Only one log removes members at a time. Two
-/// that each can spare another follower would make the set too small.
+/// [`Leader::remove_stalled`] for a partition with several logs. Only one log removes members at a time. If
+/// two logs each removed a different follower, the set could become too small.
 pub fn remove_stalled_from_logs(
     logs: &mut [&mut Leader],
     now_ms: u64,

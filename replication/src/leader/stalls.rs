@@ -18,9 +18,8 @@ use super::{Follower, Leader, NEAR_MS};
 use crate::messages::Ends;
 
 impl Leader {
-    /// Compares the followers with each other. Call it after each event, if stalls are to be found. Returns
-    /// whether acknowledgements wait for a follower that they could do without: see
-    /// [`Leader::next_stall_ms`].
+    /// Compares the followers with each other. Call it after each event, to detect stalls. Returns whether
+    /// acknowledgements wait for a follower that they do not need: see [`Leader::next_stall_ms`].
     pub fn compare_followers(&mut self, now_ms: u64) -> bool {
         let Some(enough) = self.end_of_enough() else { return false };
         for Follower { ends, stalls, .. } in &mut self.followers {
@@ -37,8 +36,9 @@ impl Leader {
         self.holding_up(self.end_of_enough()?, now_ms).map(left).min()
     }
 
-    /// Stops waiting for the followers that have stalled. For members, that needs the proposal which the next
-    /// [`Leader::review`] returns. Call this before each review. Returns their nodes.
+    /// Stops waiting for the followers that have stalled. To remove a member, the caller must send the
+    /// proposal that the next [`Leader::review`] returns. Call this before each review. Returns the nodes of
+    /// the stalled followers.
     pub fn remove_stalled(&mut self, now_ms: u64, limit_ms: impl Fn(u32) -> u64) -> Vec<u32> {
         let Some(enough) = self.end_of_enough() else { return Vec::new() };
         let has_stalled = |one: &&Follower| one.stalls.lag.ms(now_ms) >= limit_ms(one.node);
@@ -79,7 +79,7 @@ impl Leader {
         self.in_sync.minimum().replicas().max(2) - 1
     }
 
-    /// Whether a follower may not be awaited yet.
+    /// Whether a follower is on probation after a stall, so that the high watermark must not wait for it yet.
     pub(super) fn is_on_probation(&self, follower: &Follower, now_ms: u64) -> bool {
         follower.stalls.probation.lasts(now_ms) && !self.in_sync.is_too_small()
     }

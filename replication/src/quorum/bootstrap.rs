@@ -97,7 +97,7 @@ impl Bootstrap {
         self.handshakes()
     }
 
-    /// What [`Bootstrap::tick`] sends, for a node that must not found a cluster yet.
+    /// The handshakes that [`Bootstrap::tick`] sends, for a node that must not found a cluster yet.
     pub fn handshakes(&self) -> Vec<BootstrapAction> {
         if self.founding.is_some() {
             return Vec::new();

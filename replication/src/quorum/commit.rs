@@ -19,7 +19,7 @@ pub struct Leadership {
     /// The offset of the first entry of this epoch.
     begins_at: Offset,
     high_watermark: Offset,
-    /// Includes the leader itself.
+    /// The progress of each replica, including the leader itself.
     replicas: BTreeMap<Voter, Progress>,
 }
 
@@ -80,17 +80,18 @@ impl Leadership {
         self.high_watermark > self.begins_at
     }
 
-    /// Whether the replica has reported since then, and has all committed entries.
+    /// Whether the replica has reported since the time `since`, and has all committed entries.
     pub fn is_caught_up(&self, replica: Voter, since: Duration) -> bool {
         self.is_heard(replica, since) && self.durable_end(replica) >= self.high_watermark
     }
 
-    /// Whether the replica has reported since then.
+    /// Whether the replica has reported since the time `since`.
     pub fn is_heard(&self, replica: Voter, since: Duration) -> bool {
         self.replicas.get(&replica).is_some_and(|progress| progress.heard_at >= since)
     }
 
-    /// Removes observers that have not reported since then, so that the list does not grow forever.
+    /// Removes observers that have not reported since the time `since`, so that the list does not grow
+    /// forever.
     pub fn forget_lost_observers(&mut self, since: Duration, voters: &Voters) {
         self.replicas.retain(|replica, progress| voters.contains(*replica) || progress.heard_at >= since);
     }

@@ -30,12 +30,13 @@ use crate::quorum::voter::{Ballot, Epoch, LogEnd, Offset, Voter, Voters, VotersE
 /// A follower that has heard nothing from its leader for this long starts an election. A leader that hears no
 /// majority for this long resigns. It must be longer than a usual delay of the disk or of the core.
 pub const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
-/// A random part of this is added, so that voters do not start elections at the same time and split the
-/// votes.
+/// A random part of this time is added to the election time-out, so that voters do not start elections at the
+/// same time and split the votes.
 pub const ELECTION_SPREAD: Duration = Duration::from_secs(1);
 /// How often a leader sends [`Message::Leading`].
 pub const BEAT_INTERVAL: Duration = Duration::from_millis(250);
-/// After a slow write of its ballot, a voter gives the others as much more time for theirs, up to this.
+/// After a slow write of its ballot, a voter extends its time-out by the duration of that write, because the
+/// other voters must write theirs too. This is the longest extension.
 const LONGEST_PERSIST: Duration = Duration::from_secs(6);
 /// The most messages that wait until the file `quorum` is written. Further ones are dropped, as a network may
 /// do.
@@ -47,7 +48,7 @@ enum State {
     /// Knows no leader.
     Unattached,
     /// Asks whether the others would vote for it. If it has been a candidate in this epoch, it still counts
-    /// the votes for that: a voter with a slow disk answers late.
+    /// the votes for that candidacy: a voter with a slow disk answers late.
     Prospective { would: Voters, votes: Option<Voters> },
     /// Has asked for votes in a new epoch.
     Candidate { votes: Voters },
@@ -74,10 +75,10 @@ pub struct Quorum {
     high_watermark: Offset,
     /// See [`Ballot::lacks_log`].
     lacks_log: bool,
-    /// The first epoch after the log was lost, until it is emptied.
+    /// The first epoch after the log was lost. `None` once the corrupt log has been emptied.
     lost_in: Option<Epoch>,
-    /// The epoch of a leader, and the end of this log when it first had an entry of that epoch. A voter that
-    /// lacks its log has it again when it is committed up to there.
+    /// The epoch of a leader, and the end of this log when it first had an entry of that epoch. A voter has
+    /// regained a lost log when the log is committed up to this offset.
     regained_at: (Epoch, Offset),
     /// How much of the log is on stable storage.
     durable_end: Offset,
@@ -243,7 +244,7 @@ impl Quorum {
         }
     }
 
-    /// Asks whether the others would vote for this node, before it starts a new epoch.
+    /// Asks for pre-votes: whether the others would vote for this node. Only then does it start a new epoch.
     fn ask_first(&mut self, now: Duration, draw: u64) {
         self.stands_at = now + time_out(draw);
         if !self.membership.may_stand(self.me) {
@@ -367,8 +368,8 @@ impl Quorum {
             Message::Resigned { epoch } => {
                 if epoch == self.epoch && self.leader().1 == Some(from) {
                     self.state = State::Unattached;
-                    // One after the other, by their numbers. Random pauses can be the same, and split votes
-                    // cost a whole time-out.
+                    // The voters start elections one after the other, in the order of their numbers. Random
+                    // pauses can be equal, and a split vote costs a whole time-out.
                     let is_before = |voter: &Voter| *voter != from && voter.node < self.me.node;
                     let place = self.membership.current().iter().filter(is_before).count() as u32;
                     self.stands_at = now + place * BEAT_INTERVAL;
@@ -420,7 +421,7 @@ impl Quorum {
         self.membership = Membership::new(self.membership.committed().clone(), Vec::new());
     }
 
-    /// Whether a voter that lacked its log has it again.
+    /// Checks whether a voter that lost its log has regained it, and may vote again.
     fn look_for_log(&mut self) {
         if !self.lacks_log || self.log.epoch != self.epoch {
             return;
@@ -459,7 +460,7 @@ impl Quorum {
         assert!(end.offset > self.high_watermark, "a snapshot up to {} is of no use", end.offset);
         self.log = end;
         self.high_watermark = end.offset;
-        // A voter that has lost its log may know later voters.
+        // A voter that has lost its log may know later voters than those in the snapshot.
         let installed = VotersEntry::before(end.offset, voters);
         if installed.offset > self.membership.committed().offset {
             self.membership = Membership::new(installed, Vec::new());

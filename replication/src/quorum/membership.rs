@@ -64,7 +64,7 @@ impl fmt::Display for VoterChangeError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Membership {
     committed: VotersEntry,
-    /// By offset, ascending.
+    /// The entries after the committed one, in ascending order of their offsets.
     pending: Vec<VotersEntry>,
 }
 
@@ -117,7 +117,7 @@ impl Membership {
         self.pending.retain(|entry| entry.offset < to);
     }
 
-    /// Everything before this offset is committed.
+    /// Commits the entries before `high_watermark`.
     pub fn commit(&mut self, high_watermark: Offset) {
         let count = self.pending.iter().take_while(|entry| entry.offset < high_watermark).count();
         if let Some(last) = self.pending.drain(..count).next_back() {

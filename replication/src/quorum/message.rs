@@ -116,8 +116,8 @@ pub enum Event {
     HighWatermark(Offset),
     /// This node is about to stop, or its storage has failed, so another node should lead.
     Resign,
-    /// The node's log is corrupt. When the ballot that says so is on stable storage, the log may be emptied,
-    /// and the leader sends it again. Do not report the changes of a corrupt log.
+    /// The node's log is corrupt. When a ballot that records the loss is on stable storage, the log may be
+    /// emptied, and the leader sends it again. Do not report the changes of a corrupt log.
     LogLost,
 }
 

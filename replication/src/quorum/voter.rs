@@ -52,7 +52,7 @@ impl Voters {
         self.0.len()
     }
 
-    /// Whether there are none. That is so on a node that does not know its cluster yet.
+    /// Whether there are no voters. This is the case on a node that does not know its cluster yet.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -136,7 +136,7 @@ pub struct Ballot {
     pub voted_for: Option<Voter>,
     /// The newest voters that are known to be committed. Later ones are in the log.
     pub committed: VotersEntry,
-    /// The voter has lost its log, and not its votes. Others count on what it had stored, so it does not vote
-    /// until it has the log again.
+    /// The voter has lost its log, but not its votes. Other voters rely on the entries that it had stored, so
+    /// it does not vote until it has the log again.
     pub lacks_log: bool,
 }

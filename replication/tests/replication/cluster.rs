@@ -163,7 +163,7 @@ impl World {
         self.proposed.insert(id, Command::AlterIsr { partition: id, leader_epoch, partition_epoch, members });
     }
 
-    /// A node starts: with its disk, with damage, or with an empty disk.
+    /// Starts a node: with an intact disk, with corruption, or with an empty disk.
     fn register(&mut self, node: NodeId) {
         let known = self.cluster.nodes.get(&node);
         let has_new_disk = known.is_none_or(|known| known.is_fenced && below(8) == 0);
@@ -219,7 +219,7 @@ impl World {
         assert!(left.all(|replica| replica != node), "node {node} keeps a replica");
     }
 
-    /// Each move makes the distribution better, so there is an end.
+    /// Balances until no move is left. Each move improves the distribution, so this terminates.
     fn balance(&mut self) {
         for _ in 0..100 {
             let moves = balance(&self.cluster, &Usage::default());
@@ -233,7 +233,7 @@ impl World {
         panic!("balancing does not end");
     }
 
-    /// The node that is left leads everything, in epochs that no lost node can have used.
+    /// Loses all nodes but one. The survivor must lead everything, in epochs that no lost node can have used.
     fn lose_all_but_one(&self) {
         let (node, data) = (1 + below(u64::from(NODES)) as NodeId, 77);
         let has_log = |id: &&PartitionId| self.logs.contains_key(&(**id, node));

@@ -96,7 +96,7 @@ fn commands_of_level_2_have_the_documented_bytes() {
     }
 }
 
-/// The commands of level 3, with the values from the page.
+/// The commands of feature level 3, with the values from the page.
 fn of_queues(topic: u64) -> [Command; 2] {
     let queue = QueueEntry { id: 9, partitions: 1, from: QueueStart::Time(5) };
     let group = Group { config: [("a".to_owned(), "b".to_owned())].into(), queues: [(topic, queue)].into() };
@@ -188,8 +188,8 @@ fn a_snapshot_has_the_documented_bytes() {
     }
 }
 
-/// The level that has brought a kind. Brokers of these levels are in use, and end at an entry that they
-/// cannot read. So a new kind needs a new level: never add one to these arms.
+/// The feature level that introduced a kind of command. Brokers of these levels are in use, and stop at an
+/// entry that they cannot read. So a new kind needs a new level: never add one to these arms.
 fn first_level_of(command: &Command) -> u8 {
     use Command::*;
     match command {

@@ -6,7 +6,7 @@ use std::time::Instant;
 use crate::explorer::{Seen, walk};
 
 const STORMS: usize = 4;
-/// States that the runs must reach. Otherwise they do not test them.
+/// The states that the runs must reach. Otherwise these states are not tested.
 const DEMANDED: &[&str] = &[
     "cut",
     "reset",

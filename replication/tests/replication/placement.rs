@@ -14,7 +14,8 @@ use ringlog_replication::cluster::state::{Cluster, Node, NodeInfo, PartitionId, 
 
 const FULL: u32 = 4;
 
-/// So many nodes. The first three have a topic with twelve partitions, and the fourth is full.
+/// A cluster with this many nodes. The first three have a topic with twelve partitions, and the fourth is
+/// full.
 fn cluster_of(nodes: u32) -> Cluster {
     let mut cluster = without_topics(nodes, 1);
     cluster.nodes.entry(FULL).and_modify(|node| node.is_disk_full = true);
@@ -197,7 +198,7 @@ fn a_node_is_not_emptied_into_a_rack_that_leaves_too_few() {
 const GIB: u64 = 1 << 30;
 
 /// Six nodes with disks of this size. The first three have all large partitions, and the first one leads the
-/// busy ones, although all have equally many.
+/// busy ones, although all nodes have the same number of replicas.
 fn skewed(disk_bytes: u64) -> (Cluster, Usage) {
     let (mut cluster, mut usage) = (without_topics(6, 2), Usage::default());
     create(

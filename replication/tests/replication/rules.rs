@@ -206,7 +206,7 @@ fn a_replica_that_has_lost_its_disk_joins_only_with_its_new_one() {
     leader.forget(2, 0);
     assert!(leader.progress(2, later, ends(10, 10), 0), "the old report is ignored");
     assert_eq!(leader.review(0, |_| 0), None, "the old disk does not count");
-    // The starts of the new disk are counted from 1 again.
+    // The generations of the new disk begin at 1 again.
     assert_eq!(attach(&mut leader, 2, 0), Answer::From(0));
     assert_eq!(leader.review(0, |_| 0), None, "the new disk is empty");
     assert!(leader.progress(2, ATTACHMENT, ends(10, 10), 0));
@@ -271,7 +271,7 @@ fn a_stalled_follower_leaves_only_if_enough_others_have_the_records() {
     }
 }
 
-/// When node 3 joins again, in a minute in which it is late for one of every `every` reviews.
+/// The times at which node 3 rejoins during one minute, if it is late for one review out of `every`.
 fn joins_ms(every: u64) -> Vec<u64> {
     let mut leader = three_in_sync(2);
     let joins = |step: &u64| {

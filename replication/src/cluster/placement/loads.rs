@@ -1,4 +1,4 @@
-//! What the nodes have while a plan is made, and the best node for one more replica.
+//! Tracks the replicas and leaders of each node during planning, and chooses the best node for a replica.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +17,11 @@ pub enum PlacementError {
         /// How many nodes can take a replica.
         known: usize,
     },
-    /// All nodes that run are draining, so none is to lead: end that for one of them.
+    /// All running nodes are draining, so none may lead: stop draining one of them.
     AllDraining,
 }
 
-/// The nodes that can take replicas, and what they have.
+/// The nodes that can take replicas, with their loads.
 pub struct Loads<'a> {
     cluster: &'a Cluster,
     of: BTreeMap<NodeId, Load>,
@@ -31,14 +31,15 @@ pub struct Loads<'a> {
 }
 
 struct New<'a> {
-    /// The cluster does not have their topic yet.
+    /// The settings of the new partitions' topic, which may not be in the cluster's state yet.
     settings: &'a BTreeMap<String, String>,
-    /// A node that has just joined would otherwise lead all of them.
+    /// The most new partitions that one node should lead. Otherwise a node that has just joined would lead
+    /// all.
     most_leaders: u32,
     leaders: BTreeMap<NodeId, u32>,
 }
 
-/// The partitions that prefer a node as their leader, and all its replicas.
+/// Counts the partitions that prefer a node as their leader, and all replicas of the node.
 struct Load {
     leaders: Count,
     replicas: Count,
@@ -46,7 +47,7 @@ struct Load {
     successors: BTreeMap<NodeId, u32>,
 }
 
-/// A number for a node, and for each of its shards. The shard of a partition is fixed, so a choice by the
+/// A count for a node, and one for each of its shards. The shard of a partition is fixed, so a choice by the
 /// node alone would use only some shards if the numbers of nodes and shards have a common divisor.
 struct Count {
     all: isize,
@@ -62,7 +63,7 @@ impl Count {
         partition.shard(self.by_shard.len() as u32) as usize
     }
 
-    /// The numbers of this partition's shard, and of the node.
+    /// The count of this partition's shard, and the count of the whole node.
     fn beside(&self, partition: PartitionId) -> (isize, isize) {
         (self.by_shard[self.shard_of(partition)], self.all)
     }
@@ -117,7 +118,7 @@ impl<'a> Loads<'a> {
         &self.scales
     }
 
-    /// The node gets no replica.
+    /// Excludes a node, so that it gets no replica.
     pub fn leave_out(&mut self, node: NodeId) {
         self.of.remove(&node);
     }
@@ -142,8 +143,8 @@ impl<'a> Loads<'a> {
         self.new.as_ref().map_or_else(|| &self.cluster.settings(partition).others, |new| new.settings)
     }
 
-    /// Adds a replica to the best node for a partition that has replicas on the nodes `others`. If another
-    /// node is only as good, `present` is chosen.
+    /// Adds a replica to the best node for a partition that has replicas on the nodes `others`. In a tie,
+    /// `present` is chosen.
     pub fn take_best(
         &mut self,
         partition: PartitionId,
@@ -204,7 +205,7 @@ impl<'a> Loads<'a> {
         self.add_successor(Some((first, followers[0])));
     }
 
-    /// Moves the first replica for which another node is better. False: there is none.
+    /// Moves the first replica for which another node is better. Returns whether it has moved one.
     pub fn move_one(&mut self, partition: PartitionId, replicas: &mut Vec<NodeId>) -> bool {
         (0..replicas.len()).any(|position| {
             let node = replicas[position];
@@ -221,8 +222,8 @@ impl<'a> Loads<'a> {
         })
     }
 
-    /// Prefers the replica that is best as the leader. Unless `counts_leaders`, only racks and load decide.
-    /// False: the preferred leader is as good.
+    /// Makes the best replica the preferred leader. Without `counts_leaders`, only racks and load decide.
+    /// Returns whether the preferred leader has changed.
     pub fn change_leader(
         &mut self,
         partition: PartitionId,
@@ -250,7 +251,7 @@ impl<'a> Loads<'a> {
     }
 }
 
-/// Whether a node runs, and is to stay.
+/// Whether a node runs and is not draining.
 pub fn may_lead(node: &Node) -> bool {
     !node.is_fenced && !node.is_draining
 }

@@ -1,5 +1,5 @@
-//! Chooses the nodes for replicas: those of new topics, those of a node that is to be emptied, and those that
-//! a new node takes over. The commands contain the result, so this code may change between versions.
+//! Chooses the nodes for replicas: those of new topics, those of a node that is decommissioned, and those
+//! that a new node takes over. The commands contain the result, so this code may change between versions.
 
 mod loads;
 mod usage;
@@ -32,9 +32,9 @@ pub struct Move {
 /// rack that fails takes only one copy. Leaders are distributed in the same way, within `leader.racks`. Two
 /// replicas share a machine only if all machines have one.
 ///
-/// Nodes that run come first. If there are too few of them, nodes that are away get replicas too, but never
-/// the first one: they follow when they are back. A full node gets a replica only if the others that run are
-/// too few.
+/// Nodes that run come first. If there are too few of them, offline nodes get replicas too, but never the
+/// first replica: they catch up when they are back. A full node gets a replica only if the others that run
+/// are too few.
 ///
 /// # Errors
 /// See [`PlacementError`].
@@ -44,7 +44,7 @@ pub fn place(
     replicas: usize,
     settings: &BTreeMap<String, String>,
 ) -> Result<Vec<Vec<NodeId>>, PlacementError> {
-    // If another topic takes this id first, all partitions are one shard further, and as evenly distributed.
+    // If another topic takes this id first, all partitions shift by one shard and stay evenly distributed.
     place_from(
         cluster,
         PartitionId { topic: cluster.last_topic_id + 1, index: 0 },
@@ -83,17 +83,17 @@ pub fn place_from(
 }
 
 /// Returns a move for each partition that has a replica on `node`, and is not being moved away from it.
-/// Another node takes the place of that replica, also as the preferred leader. A move away from it that
-/// [waits for a node](holds_up) gets another one, if there is one.
+/// Another node takes the place of that replica, also as the preferred leader. If a move away from `node`
+/// [waits for a node](holds_up), the move gets another target, if there is one.
 ///
 /// # Errors
-/// The first partition for which no other node has room, or is in a rack that its topic needs.
+/// The first partition for which no other node has room, or for which too few racks would remain.
 pub fn empty(cluster: &Cluster, node: NodeId, usage: &Usage) -> Result<Vec<Move>, PartitionId> {
     empty_or_shrink(cluster, node, usage, |_, _| false)
 }
 
 /// As [`empty`]. If no other node can take a replica and `may_shrink` allows it, the partition has one
-/// replica less after its move. The arguments are the partition and its number of replicas.
+/// replica less after its move. The arguments of `may_shrink` are the partition and its number of replicas.
 ///
 /// # Errors
 /// As [`empty`].
@@ -151,7 +151,8 @@ pub fn towards(cluster: &Cluster, moves: Vec<Move>, node: NodeId, by: NodeId) ->
 }
 
 /// Returns moves after which each partition of a topic has at least `wanted` replicas. Partitions that move
-/// or have no leader are left out. Only this topic is looked at, so the cost does not grow with the others.
+/// or have no leader are left out. Only this topic is examined, so the cost does not grow with the number of
+/// other topics.
 pub fn widen(cluster: &Cluster, topic: TopicId, wanted: usize) -> Vec<Move> {
     let usage = Usage::default();
     let mut loads = Loads::of(cluster, cluster.partitions_of(topic), can_move_to, &usage);
@@ -168,7 +169,8 @@ pub fn widen(cluster: &Cluster, topic: TopicId, wanted: usize) -> Vec<Move> {
     cluster.partitions_of(topic).filter_map(widen_one).collect()
 }
 
-/// Returns the orders of replicas in which the partitions of a topic prefer a leader in its `leader.racks`.
+/// Returns moves that only reorder replicas, so that the partitions of a topic prefer a leader in its
+/// `leader.racks`.
 pub fn order_by_racks(cluster: &Cluster, topic: TopicId) -> Vec<Move> {
     let order = |(partition, known): (PartitionId, &Partition)| {
         let mut replicas = Vec::from_iter(known.target());
@@ -178,18 +180,19 @@ pub fn order_by_racks(cluster: &Cluster, topic: TopicId) -> Vec<Move> {
     cluster.partitions_of(topic).filter_map(order).collect()
 }
 
-/// Decides which amounts the plans with this usage even out. Call it once, in the state where they begin.
+/// Decides which amounts (bytes, writes, leader load) the plans with this usage balance. Call it once, before
+/// the first plan.
 pub fn weigh(cluster: &Cluster, usage: &mut Usage) {
     usage.bands = Loads::of(cluster, all_of(cluster), can_move_to, usage).scales().bands();
 }
 
 /// Returns moves after which all nodes have about their share of bytes and load, and all shards and nodes
 /// about as many replicas and leaders. Each move changes one node of a partition, or its preferred leader.
-/// When they are decided, there may be more.
+/// After these moves are applied, another call may return more.
 ///
-/// In the end there are none. Each move lowers the first of these sums that it changes: replicas that share a
-/// machine or a rack, leaders outside of `leader.racks`, the cost of bytes and load, and the squares of the
-/// leaders of each shard, of each node, and of their replicas.
+/// Repeated calls finally return no moves. Each move lowers the first of these sums that it changes: replicas
+/// that share a machine or a rack, leaders outside of `leader.racks`, the cost of bytes and load, and the
+/// squares of the leaders of each shard, of each node, and of their replicas.
 pub fn balance(cluster: &Cluster, usage: &Usage) -> Vec<Move> {
     let mut loads = Loads::of(cluster, all_of(cluster), can_move_to, usage);
     let all = heaviest_first(all_of(cluster).collect(), &loads);
@@ -203,7 +206,7 @@ pub fn balance(cluster: &Cluster, usage: &Usage) -> Vec<Move> {
         });
         Vec::from_iter(improved)
     };
-    // Another leader copies nothing, so it is tried first.
+    // A change of the leader copies no data, so it is tried first.
     let reordered = plan(&|loads, partition, replicas| loads.change_leader(partition, replicas, false));
     if !reordered.is_empty() {
         return reordered;
@@ -255,7 +258,7 @@ fn all_of(cluster: &Cluster) -> impl Iterator<Item = (PartitionId, &Partition)> 
     cluster.partitions.iter().map(|(id, known)| (*id, known))
 }
 
-/// Whether a node can take over replicas of others: it runs, is to stay, and has space.
+/// Whether a node can take over replicas of others: it runs, is not draining, and has space.
 pub fn can_move_to(node: &Node) -> bool {
     may_lead(node) && !is_full(node)
 }

@@ -6,7 +6,7 @@
 //! which is the square of the excess, so a plan takes most from the nodes that have most.
 //!
 //! Invariants:
-//! - The cost depends only on the state and on one [`Usage`]. So a plan that only lowers it ends.
+//! - The cost depends only on the state and on one [`Usage`]. So a plan that only lowers the cost terminates.
 //! - No plan adds a replica to a disk that would then be above `move.disk.percent`, counted with the bytes
 //!   that are still on their way.
 //!
@@ -21,14 +21,14 @@ use crate::quorum::voter::NodeId;
 
 /// A fair share, in the unit of all shares.
 const FAIR: i64 = 1_000_000;
-/// An amount is evened out if a node has more than this, and then down to [`EVEN`]. Without the difference,
-/// each small change of the load would move partitions.
+/// An amount is balanced if a node has more than this share, and is then lowered to [`EVEN`]. Without the gap
+/// between the two limits, each small change of the load would move partitions.
 const UNEVEN: i64 = FAIR * 115 / 100;
 const EVEN: i64 = FAIR * 105 / 100;
-/// Below this mean for each node, an amount is not worth a move: in bytes for the first amount, and in bytes
-/// a second for the others.
+/// An amount is not balanced if its mean per node is below this limit. The first limit is in bytes, the
+/// others are in bytes per second.
 const LEAST_MEAN: Amounts = [16 << 20, 64 << 10, 64 << 10];
-/// A partition with less than this part of the mean one is placed by numbers alone.
+/// An amount of a partition is ignored if it is at most the mean of all partitions divided by this number.
 const LIGHT: i64 = 20;
 
 /// Bytes, writes, and the load of leaders.
@@ -52,7 +52,7 @@ impl Weight {
     }
 }
 
-/// No disk has a petabyte, and sums of such numbers do not overflow.
+/// Caps a size at one petabyte, which no disk has, so that sums of sizes do not overflow.
 fn bounded(bytes: u64) -> i64 {
     bytes.min(1 << 50) as i64
 }
@@ -64,7 +64,7 @@ pub struct Disk {
     pub size: u64,
     /// The used bytes.
     pub used: u64,
-    /// The bytes of its replicas.
+    /// The size of each replica on the disk, in bytes.
     pub held: BTreeMap<PartitionId, u64>,
 }
 
@@ -77,7 +77,7 @@ pub struct Usage {
     pub disks: BTreeMap<NodeId, Disk>,
     /// The partitions that only move to leave a shared rack or machine.
     pub pinned: BTreeSet<PartitionId>,
-    /// The share above which each amount costs. `None`: it has no cost.
+    /// For each amount, the share above which it has a cost. `None`: the amount is not balanced.
     pub(super) bands: [Option<i64>; 3],
 }
 
@@ -102,7 +102,7 @@ impl Usage {
         }
     }
 
-    /// Whether a balance evens out bytes or load, and not only numbers.
+    /// Whether a balance evens out bytes or load, and not only the numbers of replicas and leaders.
     pub fn is_uneven(&self) -> bool {
         self.bands.contains(&Some(EVEN))
     }
@@ -110,7 +110,8 @@ impl Usage {
 
 struct Scale {
     amounts: Amounts,
-    /// First the size of its disk and its shards, and then the fair amounts for those.
+    /// The node's fair amounts. Until `fix_shares`, these are its weights: its disk size and number of
+    /// shards.
     fair: Amounts,
     /// The bytes that the node can still get.
     room: Option<i64>,
@@ -120,7 +121,7 @@ struct Scale {
 pub struct Scales<'a> {
     usage: &'a Usage,
     of: BTreeMap<NodeId, Scale>,
-    /// Smaller amounts of a partition do not count.
+    /// The amounts of a partition count only above these limits.
     light: Amounts,
 }
 
@@ -155,7 +156,7 @@ impl<'a> Scales<'a> {
         Scales { usage, of: nodes.map(scale).collect_cold(), light }
     }
 
-    /// All replicas were added, so the fair shares are known.
+    /// Computes the fair share of each node. Call it after all replicas were added.
     pub fn fix_shares(&mut self) {
         for at in 0..3 {
             let sum = |of: fn(&Scale) -> &Amounts| {
@@ -184,7 +185,7 @@ impl<'a> Scales<'a> {
         std::array::from_fn(|at| if all[at] > self.light[at] && (leads || at != LEADS) { all[at] } else { 0 })
     }
 
-    /// Orders partitions: a plan that begins with the heaviest needs the fewest moves.
+    /// The sort key of a partition: a plan that begins with the heaviest needs the fewest moves.
     pub fn heaviness(&self, partition: PartitionId) -> i64 {
         let (amounts, fair) =
             (self.amounts(partition, true), self.of.values().next().map_or([1; 3], |one| one.fair));

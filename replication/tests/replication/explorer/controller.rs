@@ -10,7 +10,7 @@ use super::dice::Dice;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Node {
-    /// From the last registration; 0 before the first one.
+    /// The incarnation of the node's last registration; 0 before the first one.
     incarnation: u64,
     is_fenced: bool,
 }
@@ -34,8 +34,8 @@ pub struct Controller {
     minimum: Minimum,
     nodes: Vec<Node>,
     pub state: PartitionState,
-    /// They left the in-sync set when it was too small to commit anything, so they have all committed
-    /// records.
+    /// The eligible replicas. They left the in-sync set when it was too small to commit anything, so they
+    /// have all committed records.
     pub eligible: Vec<u32>,
     /// Eligible replicas of a topic with ack level `memory` that have crashed since. They have the records
     /// that were acknowledged at `disk`. One of them leads if no other replica has more (KIP-966: last known
@@ -102,7 +102,7 @@ impl Controller {
         true
     }
 
-    /// A node is silent, or seems to be.
+    /// Fences a node that is unreachable, or seems to be.
     pub fn fence(&mut self, node: u32, dice: &mut Dice) {
         self.node(node).is_fenced = true;
         self.remove(node, Keeps::All);

@@ -19,15 +19,15 @@ const ABSENT: Record = Record { epoch: -1, number: 0 };
 #[derive(Debug, Default)]
 pub struct ModelLog {
     start: usize,
-    /// By offset.
+    /// The records, indexed by offset.
     records: Vec<Record>,
     epochs: Epochs,
     durable_end: usize,
     /// The log that a start would find, if the present sync did not end.
     disk: Vec<Record>,
     disk_start: usize,
-    /// The first records on the disk that are the same as in memory. After a cut, these are not all, until
-    /// the next sync.
+    /// How many of the first records are the same on the disk and in memory. After a cut, the disk has other
+    /// records after these, until the next sync.
     same: usize,
 }
 

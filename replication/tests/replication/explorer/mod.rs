@@ -103,7 +103,7 @@ pub struct Setup {
     pub nodes: u32,
     pub level: Level,
     pub minimum: Minimum,
-    /// The nodes are in so many racks, in turn.
+    /// The number of racks. The nodes are assigned to them in turn.
     pub racks: u32,
     /// How many logs the partition gets. It begins with one.
     pub logs: usize,
@@ -120,7 +120,7 @@ struct World<'a> {
     setup: Setup,
     dice: Dice,
     nodes: Vec<Node>,
-    /// For each log, as `truths`.
+    /// The connections of each log, in the same order as `truths`.
     links: Vec<Links>,
     controller: Controller,
     requests: Vec<Request>,
@@ -350,7 +350,7 @@ impl World<'_> {
         }
     }
 
-    /// Delivers a request to the metadata quorum: in any order, sometimes twice, and proposals not always.
+    /// Delivers a request to the metadata quorum, in any order and sometimes twice. A proposal may be lost.
     fn request(&mut self) {
         if self.requests.is_empty() {
             return;
@@ -484,8 +484,8 @@ impl World<'_> {
         self.print(|_| format!("node {at} starts as {incarnation}"));
     }
 
-    /// Before the replicas are in sync again, fewer disks than the minimum may be lost. If that has several
-    /// racks, all disks of one rack may.
+    /// Before the replicas are in sync again, fewer disks than the minimum may be lost. If the minimum needs
+    /// several racks, all disks of one rack may be lost.
     fn lose_disk(&mut self, at: usize) {
         let (Setup { minimum, racks, .. }, own) = (&self.setup, &self.nodes[at]);
         let mut lost = self.nodes.iter().filter(|node| node.has_lost_disk);

@@ -22,7 +22,7 @@ pub struct Node {
     /// The disk was replaced, and the node has not been in sync since.
     pub has_lost_disk: bool,
     pub inbox: VecDeque<News>,
-    /// Those of logs that the node has not heard of are empty, and have no role.
+    /// One replica for each log. If the node does not know a log yet, its replica is empty and has no role.
     pub replicas: Vec<Replica>,
 }
 
@@ -32,7 +32,7 @@ impl Node {
         Node { id, incarnation: 1, is_up: true, down_since_ms: 0, has_lost_disk: false, inbox, replicas }
     }
 
-    /// One for each log, if the node leads.
+    /// The leader of each log, if the node leads.
     pub fn leaders(&mut self) -> Vec<&mut Leader> {
         let roles = self.replicas.iter_mut().map(|replica| &mut replica.role);
         roles.filter_map(|role| if let Role::Leads(leader) = role { Some(leader) } else { None }).collect()

@@ -91,7 +91,7 @@ impl Replica {
     }
 
     /// The metadata has another leader, or another in-sync set. Returns whether this node starts to lead.
-    /// A further log gets the role of the `first` one, which has heard already.
+    /// A further log gets the role of the `first` one, which has the new metadata already.
     pub fn hear(&mut self, state: PartitionState, first: Option<&Role>, setup: &Setup, now_ms: u64) -> bool {
         let epoch = state.leader_epoch;
         match &mut self.role {

@@ -1,5 +1,5 @@
-//! Checks all nodes from outside against what was acknowledged. The numbers are those of the invariants in
-//! ARCHITECTURE.md and in the cluster's design.
+//! Checks all nodes from outside against what was acknowledged. The numbers in the messages refer to the
+//! invariants in ARCHITECTURE.md and in the cluster's design.
 
 use ringlog_replication::messages::Level;
 

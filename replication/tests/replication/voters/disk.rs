@@ -153,7 +153,7 @@ impl Disk {
         self.log = log;
     }
 
-    /// The file `quorum` as a start finds it, with the voters of the snapshot if they are later.
+    /// The file `quorum` as a node reads it at a start, with the voters of the snapshot if they are later.
     pub fn ballot(&self) -> Ballot {
         let snapshot = VotersEntry::before(self.log.begins.offset, self.log.voters.clone());
         let is_later = snapshot.offset > self.ballot.committed.offset;

@@ -60,7 +60,8 @@ pub enum Wish {
 /// The part of the simulation that a node uses.
 pub struct Scene {
     pub now: Duration,
-    /// Time-outs are drawn below this. If it is small, voters start elections at the same time.
+    /// The upper bound of the random part of time-outs. If it is small, voters start elections at the same
+    /// time.
     pub spread: u64,
     /// The most entries in one answer.
     pub batch: usize,
@@ -85,7 +86,7 @@ pub struct Node {
     /// How many times the node was started.
     pub lives: u32,
     pub is_syncing: bool,
-    /// Its log cannot be read any more. It is emptied when the file `quorum` says so.
+    /// The node's log cannot be read any more. It is emptied once the file `quorum` records the loss.
     pub is_log_damaged: bool,
 }
 
@@ -184,12 +185,12 @@ impl Node {
         self.report(scene);
     }
 
-    /// Whether it must not vote.
+    /// Whether the node has lost its log, so that it must not vote.
     pub fn lacks_log(&self) -> bool {
         self.is_log_damaged || self.disk.ballot.lacks_log
     }
 
-    /// The file `quorum` was written. A damaged log may be emptied then.
+    /// The file `quorum` was written. A corrupt log may be emptied then.
     pub fn ballot_replaced(&mut self, scene: &mut Scene) {
         self.disk.ballot_replaced();
         self.step(scene, Event::Persisted);

@@ -1,4 +1,4 @@
-//! Sees all nodes, and checks Raft's five properties.
+//! Observes all nodes, and checks Raft's five properties.
 
 use std::collections::BTreeMap;
 

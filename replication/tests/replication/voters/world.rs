@@ -17,7 +17,7 @@ const TICK: Duration = Duration::from_millis(100);
 const STORM: Duration = Duration::from_secs(120);
 /// After the faults, the voters must elect a leader within this time.
 const ELECTION: Duration = Duration::from_secs(10);
-/// After that, all nodes must have the leader's log within this time.
+/// After the election, all nodes must have the leader's log within this time.
 const REPLICATION: Duration = Duration::from_secs(10);
 
 enum Happening {
@@ -303,7 +303,7 @@ impl World {
                     self.after(disk_time(), Happening::Persisted { node, life });
                     if !self.is_calm && chance(if gives_vote { crash_at_vote } else { crash_at_vote / 8 }) {
                         self.crash(node);
-                        // Soon enough to be asked for its vote again in the same epoch.
+                        // The node restarts soon enough to be asked for its vote again in the same epoch.
                         self.after(Duration::from_millis(below(20)), Happening::Start { node });
                     }
                 }
