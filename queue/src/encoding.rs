@@ -17,7 +17,7 @@ const PARKED: u8 = 6;
 /// Why an update cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Unreadable {
-    /// The update has this version.
+    /// The update has this version, which is newer than this release can read.
     #[error("a newer version of Ringlog has written it, in format {0}")]
     Newer(u8),
     /// No version has written these bytes.
@@ -56,7 +56,8 @@ impl Update {
     /// Reads an update, and the epoch of its leader.
     ///
     /// # Errors
-    /// If this version cannot read it. The caller must not skip it: records that are done would come back.
+    /// If this version cannot read the update. The caller must not skip it: done records would be delivered
+    /// again.
     pub fn decode(bytes: &[u8]) -> Result<(Update, i32), Unreadable> {
         Fields::of(bytes)?.update().ok_or(Unreadable::Malformed)
     }

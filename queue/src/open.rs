@@ -1,5 +1,5 @@
 //! The *open* records of a queue: those that were read from the log and are not done. A done record has no
-//! entry, so a slow job costs the same however many later ones are finished.
+//! entry, so the memory for a slow job does not grow with the number of finished jobs after it.
 //!
 //! Invariants:
 //! - Each index has exactly the records that its comment names. Only `index` changes one.
@@ -37,7 +37,7 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// A record that was just read from the log, with what the state log has about it.
+    /// A record that was just read from the log, with its state from the state log.
     pub fn new(key: Option<u64>, stored: Option<Stored>) -> Record {
         let (state, deliveries, is_suspect) = match stored {
             None => (State::Ready, 0, false),
@@ -50,7 +50,7 @@ impl Record {
         Record { state, deliveries, key, is_suspect, is_unsaved: false }
     }
 
-    /// What the next leader must know about the record.
+    /// The state of the record that the next leader must know.
     pub fn stored(&self) -> Option<Stored> {
         let Record { deliveries, is_suspect, .. } = *self;
         let ready = |deliveries| (deliveries > 0).then_some(Stored::Ready { deliveries, is_suspect });
@@ -67,8 +67,8 @@ impl Record {
 #[derive(Debug, Default)]
 pub(crate) struct Open {
     records: BTreeMap<i64, Record>,
-    /// The ready records that are saved and the first of their key. Suspects are in `suspects`, the others in
-    /// `ready`.
+    /// The ready records whose state is committed, and that are the first of their key. Suspects are in
+    /// `suspects`, the others in `ready`.
     ready: BTreeSet<i64>,
     suspects: BTreeSet<i64>,
     /// The records that are out: by the end of their lock, and by worker.
@@ -78,12 +78,12 @@ pub(crate) struct Open {
     with_suspect: BTreeSet<Worker>,
     /// The delayed records, by due time.
     due: BTreeSet<(i64, i64)>,
-    /// The archiving records that are saved.
+    /// The archiving records whose state is committed, so that their dead letters may be stored.
     letters: BTreeSet<i64>,
     /// The numbers of archiving records, saved or not, and of parked ones.
     archiving: usize,
     parked: usize,
-    /// The records with a key, from `insert` until `free_key`. So it also has done ones.
+    /// The records with a key, from `insert` until `free_key`. So this index also has done records.
     keys: BTreeSet<(u64, i64)>,
 }
 
@@ -157,7 +157,7 @@ impl Open {
         self.index(offset, &record, true);
     }
 
-    /// As `insert`, for a record before other open ones. Later records with its key wait for it again.
+    /// Like `insert`, but for a record before other open ones. Later records with its key wait for it again.
     pub fn insert_earlier(&mut self, offset: i64, record: Record) {
         let next =
             record.key.and_then(|key| self.first_of_key(key)).filter(|next| self.records.contains_key(next));
@@ -203,7 +203,8 @@ impl Open {
         self.keys.range((key, i64::MIN)..=(key, i64::MAX)).next().map(|(_, offset)| *offset)
     }
 
-    /// An emptied B-tree keeps its last node, and a core may have thousands of idle queues.
+    /// Frees the memory if nothing is open: an emptied B-tree keeps its last node, and a core may have
+    /// thousands of idle queues.
     fn free_if_empty(&mut self) {
         if self.records.is_empty() && self.keys.is_empty() {
             *self = Open::default();

@@ -1,8 +1,8 @@
 //! The records of a partition that wait for their due time, and their move to the log of records.
 //!
-//! Records are moved in the order of their due times. So a few *steps* say which ones are moved, however many
-//! wait: "of the offsets before `end`, all that are due before this time". A new leader reads the schedule
-//! log again, and leaves those out.
+//! Records are moved in the order of their due times. So a few *steps* describe which ones are moved, however
+//! many wait: "of the offsets before `end`, all that are due before this time". A new leader reads the
+//! schedule log again, and leaves those out.
 //!
 //! A move is one batch, and each of its records has the move's id:
 //! 1. [`Schedule::begin`], and commit the [`Progress`].
@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 use crate::encoding::{Fields, Unreadable, VERSION};
 
-/// With this many steps, no more records are read until the due ones are moved. That joins the steps.
+/// With this many steps, no more records are read until the due ones are moved. Moving them merges the steps.
 const MAX_STEPS: usize = 64;
 
 /// A record in the schedule log. Records are moved in this order.
@@ -28,7 +28,7 @@ pub struct Waiting {
     pub offset: i64,
 }
 
-/// Of the offsets before `end`, the records that come before `before` are moved.
+/// Marks as moved the records that have an offset below `end` and sort before `before`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Step {
     end: i64,
@@ -55,7 +55,7 @@ pub struct Move {
     pub from: i64,
 }
 
-/// What the state log has about a schedule. The newest one replaces all others.
+/// The state of a schedule in the state log. The newest progress replaces all earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     steps: Vec<Step>,
@@ -67,7 +67,7 @@ pub struct Progress {
 pub struct Schedule {
     progress: Progress,
     waiting: BTreeSet<Waiting>,
-    /// The offsets of the same records.
+    /// The offsets of the records that wait.
     offsets: BTreeSet<i64>,
     /// The next offset to read.
     end: i64,
@@ -76,8 +76,8 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Goes on after an earlier leader. `valid_end` says up to which offset each log still has the records
-    /// that it had then.
+    /// Resumes from the progress of an earlier leader. `valid_end` returns the offset up to which a log still
+    /// has the records that it had under that leader.
     pub fn new(mut progress: Progress, valid_end: impl Fn(Target) -> i64) -> Schedule {
         for step in progress.steps.iter_mut().chain(progress.open.as_mut().map(|(_, step)| step)) {
             step.end = step.end.min(valid_end(Target::Schedule));
@@ -88,7 +88,7 @@ impl Schedule {
         Schedule { progress, ..Schedule::default() }
     }
 
-    /// What the next leader must know.
+    /// The progress that the next leader must know.
     pub fn progress(&self) -> &Progress {
         &self.progress
     }
@@ -109,7 +109,7 @@ impl Schedule {
         (has_room && self.progress.open.is_none()).then_some(self.end)
     }
 
-    /// The log has these records, and no others before `end` that were not read yet.
+    /// Adds the records that were read from the schedule log. They must be all unread records before `end`.
     ///
     /// # Panics
     /// While a move is open.
@@ -134,14 +134,14 @@ impl Schedule {
         self.waiting.iter().copied().take_while(move |record| record.due_ms <= now_ms)
     }
 
-    /// The offsets of the records that wait, the oldest first, if they are less than a tenth of the log from
-    /// there on. Otherwise none.
+    /// The offsets of the records that wait, the oldest first, if they are less than a tenth of the log after
+    /// the oldest one. Otherwise the iterator is empty.
     pub fn stragglers(&self) -> impl Iterator<Item = i64> {
         let is_sparse = self.end - self.start() > 10 * self.offsets.len() as i64;
         self.offsets.iter().copied().take_while(move |_| is_sparse)
     }
 
-    /// The log is not needed before this offset, when the progress is committed.
+    /// The first offset of the schedule log that is still needed, once the progress is committed.
     pub fn start(&self) -> i64 {
         self.offsets.first().copied().unwrap_or(self.end)
     }
@@ -149,13 +149,14 @@ impl Schedule {
     /// Begins to move the first records of [`Schedule::due`] or of [`Schedule::stragglers`].
     ///
     /// # Panics
-    /// If there are none, they are not the first ones, or a move is open.
+    /// If `records` is empty or does not have the first records, or if a move is open.
     pub fn begin(&mut self, open: Move, records: Vec<Waiting>, now_ms: i64) {
         let last = *records.last().expect("a move has records");
         let step = match open.target {
             Target::Records => {
                 assert!(self.waiting.iter().take(records.len()).eq(&records), "the first ones are moved");
-                // The latest possible bound replaces the most earlier steps.
+                // The bound is as late as possible, so that this step replaces as many earlier steps as
+                // possible.
                 let not_due = Waiting { due_ms: now_ms.max(last.due_ms).saturating_add(1), offset: 0 };
                 let next = self.waiting.iter().nth(records.len());
                 Step { end: self.end, before: next.map_or(not_due, |next| not_due.min(*next)) }
@@ -173,7 +174,7 @@ impl Schedule {
         self.moving = records;
     }
 
-    /// The batch of the open move is committed, or will never be in its log.
+    /// Ends the open move. Its batch is either committed, or will never be in the target log.
     pub fn end(&mut self, is_committed: bool) {
         let (open, moving) = (self.progress.open.take(), std::mem::take(&mut self.moving));
         let Some((_, step)) = open.filter(|_| is_committed) else { return };
@@ -187,7 +188,7 @@ impl Schedule {
 }
 
 impl Progress {
-    /// Encodes the progress, for a leader in this epoch. `docs/on_disk.md` describes them.
+    /// Encodes the progress, for a leader in this epoch. `docs/on_disk.md` describes the bytes.
     pub fn encode(&self, leader_epoch: i32) -> Vec<u8> {
         let mut out = vec![VERSION];
         out.extend(leader_epoch.to_le_bytes());
@@ -204,7 +205,7 @@ impl Progress {
     /// Reads a progress, and the epoch of its leader.
     ///
     /// # Errors
-    /// If this version cannot read it. The caller must not skip it: records would be moved twice.
+    /// If this version cannot read the progress. The caller must not skip it: records would be moved twice.
     pub fn decode(bytes: &[u8]) -> Result<(Progress, i32), Unreadable> {
         Fields::of(bytes)?.progress().ok_or(Unreadable::Malformed)
     }

@@ -12,7 +12,7 @@ pub enum Order {
     None,
     /// A record is delivered when all earlier ones of its key are durably done.
     Key,
-    /// As `Key`, and a dead record is parked: its key waits until an operator redrives or discards it.
+    /// Like `Key`, but a dead record is parked: its key waits until an operator redrives or discards it.
     KeyStrict,
 }
 
@@ -29,7 +29,7 @@ pub struct Limits {
 }
 
 impl Default for Limits {
-    /// The window and the deliveries are those of Kafka's share groups.
+    /// The default window and limit of deliveries are the same as in Kafka's share groups.
     fn default() -> Limits {
         Limits { window: 2_000, delayed: 100_000, deliveries: Some(5) }
     }
@@ -38,8 +38,8 @@ impl Default for Limits {
 /// The present time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Now {
-    /// For locks: a step of the wall clock must not end them.
+    /// The monotonic clock, for locks: a jump of the wall clock must not end them.
     pub monotonic_ms: u64,
-    /// For delays, which the next leader takes over.
+    /// The wall clock, for delays, because the next leader takes them over.
     pub unix_ms: i64,
 }

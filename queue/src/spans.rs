@@ -61,7 +61,7 @@ impl<T: Copy + PartialEq> Spans<T> {
         self.split_at(offsets.end);
         self.0.extract_if(offsets, |_, _| true).for_each(drop);
         if self.is_empty() {
-            // An emptied B-tree keeps its last node.
+            // Frees the memory: an emptied B-tree keeps its last node.
             *self = Spans::default();
         }
     }
@@ -87,7 +87,7 @@ mod tests {
         let changes =
             Vec::from_iter(ranges().flat_map(|range| [None, Some(0), Some(1)].map(|value| (range, value))));
         let (mut spans, mut plain) = (Spans::default(), [None; OFFSETS as usize]);
-        // Each change follows each other one.
+        // Applies every ordered pair of changes.
         for &((first, end), value) in
             changes.iter().flat_map(|one| changes.iter().flat_map(move |next| [one, next]))
         {

@@ -1,5 +1,5 @@
-//! What a queue writes to the state log, and what a new leader makes of it. Locks are not stored, so a record
-//! that was out is ready again, and that delivery does not count.
+//! The updates that a queue writes to the state log, and how a new leader restores its state from them. Locks
+//! are not stored, so a record that was out is ready again, and that delivery does not count.
 //!
 //! Invariant: an update says nothing about offsets that the partition has lost since. Otherwise an old *done*
 //! would hide a new record. Tested by `a_record_at_a_reused_offset_is_delivered`.
@@ -31,7 +31,7 @@ pub enum Stored {
     Delayed {
         /// How often the record was delivered.
         deliveries: u32,
-        /// Not before this time, in Unix milliseconds.
+        /// The earliest time of the next delivery, in Unix milliseconds.
         due_ms: i64,
     },
     /// The record's dead letter may not have been stored yet.

@@ -9,14 +9,14 @@
 //!                                     reject, last delivery     archived
 //! ```
 //!
-//! In strict key order, an archived record is *parked* instead. A person can make a parked or done record
+//! In strict key order, an archived record is *parked* instead. An operator can make a parked or done record
 //! ready again.
 //!
 //! Invariants:
 //! - Each offset below `end` is open or done. `ahead` has only offsets from `end` on.
-//! - What a crash must not undo waits for a commit: the first delivery, each further one that counts, the
-//!   next record of a key, and a dead letter. Other records go on meanwhile.
-//! - No record is opened while the window is full. So memory is bounded also if no commit ends.
+//! - A step that a crash must not undo waits for a commit: the first delivery, each further one that counts,
+//!   the next record of a key, and a dead letter. Other records are not blocked meanwhile.
+//! - No record is opened while the window is full. So memory is bounded even if no commit completes.
 
 mod reviving;
 mod saving;
@@ -45,7 +45,7 @@ pub struct Ticket(u64);
 /// How many records are in each state now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// All records in memory: the others here, and those that wait for their key or for a commit.
+    /// All records in memory: those in the other counts, and those that wait for their key or for a commit.
     pub open: usize,
     /// The records that a worker can take.
     pub ready: usize,
@@ -59,7 +59,7 @@ pub struct Counts {
     pub parked: usize,
 }
 
-/// What has happened during this leadership, in records.
+/// The counts of events during this leadership, in records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Deliveries that a worker has acknowledged.
@@ -96,7 +96,7 @@ pub struct Queue {
     open: Open,
     /// The next offset to read from the log.
     end: i64,
-    /// What earlier leaders have stored about offsets that this one has not read yet.
+    /// The states that earlier leaders have stored for offsets that this leader has not read yet.
     ahead: Spans<Stored>,
     log_start: i64,
     /// The changes for the next update.
@@ -110,9 +110,9 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Begins a leadership. No record and no dead letter leaves until the first update is committed. That is
-    /// a snapshot: it fixes the start of a new queue, and replaces the states that [`Restored::apply`] has
-    /// dropped.
+    /// Begins a leadership. No record is delivered and no dead letter is stored until the first update is
+    /// committed. That update is a snapshot: it fixes the start of a new queue, and replaces the states that
+    /// [`Restored::apply`] has dropped.
     pub fn new(order: Order, limits: Limits, Restored { start, spans }: Restored) -> Queue {
         Queue {
             order,
@@ -130,7 +130,7 @@ impl Queue {
         }
     }
 
-    /// Records that are above the new limits stay.
+    /// Changes the limits. Open records stay open, even if they exceed the new limits.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }
@@ -162,12 +162,12 @@ impl Queue {
         }
     }
 
-    /// What has happened during this leadership.
+    /// The counts of events during this leadership.
     pub fn totals(&self) -> Totals {
         self.totals
     }
 
-    /// The offsets from `end` to `offset` that no earlier leader has finished.
+    /// The number of offsets from `end` to `offset` that no earlier leader has finished.
     fn unread_before(&self, offset: i64) -> u64 {
         let before = self.ahead.iter().take_while(|(offsets, _)| offsets.start < offset);
         let done = before.filter(|(_, stored)| *stored == Stored::Done);

@@ -1,4 +1,4 @@
-//! What an operator does with dead records: makes them ready again, or unblocks their keys.
+//! The operator's actions on dead records: make them ready again, or unblock their keys.
 
 use thiserror::Error;
 
@@ -50,7 +50,8 @@ impl Queue {
             }
             Some(Stored::Done) => {
                 self.open.insert_earlier(offset, record);
-                // The state log has no states before its last start.
+                // The state log has no states before its last start, so the offsets up to there are stored as
+                // done.
                 self.changes.set(offset..start, Stored::Done);
             }
             _ => return Ok(()),

@@ -1,4 +1,4 @@
-//! Makes the updates for the state log, and goes on when they are committed.
+//! Makes the updates for the state log, and unblocks the waiting records when an update is committed.
 
 use ringlog_reactor::marks::mutant;
 
@@ -7,7 +7,7 @@ use crate::spans::Spans;
 use crate::stored::{Stored, Update};
 
 impl Queue {
-    /// Whether [`Queue::update`] has something.
+    /// Whether [`Queue::update`] would return an update.
     pub fn has_update(&self) -> bool {
         self.last_update == Ticket::default() || !self.changes.is_empty()
     }
@@ -40,7 +40,7 @@ impl Queue {
         self.with_spans(true, spans)
     }
 
-    /// All updates up to this one are committed. Workers may have work afterwards.
+    /// Reports that all updates up to this ticket are committed. Workers may have work afterwards.
     ///
     /// # Panics
     /// If this queue has not made that update.

@@ -15,8 +15,8 @@ use crate::stored::Stored;
 pub struct Found {
     /// The record's offset.
     pub offset: i64,
-    /// A hash of the record's key. Records with equal hashes keep their order, and those without a key have
-    /// none.
+    /// A hash of the record's key. Records with equal hashes keep their order, and a record without a key has
+    /// no hash.
     pub key: Option<u64>,
 }
 
@@ -32,8 +32,9 @@ impl Queue {
         !self.ahead.is_empty()
     }
 
-    /// The log has exactly these records at these offsets. The other offsets are done: markers, aborted
-    /// records, and those that compaction has removed. The scan stops when the window is full.
+    /// Opens `records`, which must be all records for workers within `offsets`. The other offsets are done:
+    /// markers, aborted records, and those that compaction has removed. The scan stops when the window is
+    /// full.
     ///
     /// # Panics
     /// If `offsets` begins after the wanted offset. Report retention by [`Queue::log_starts_at`] first.
@@ -73,18 +74,18 @@ impl Queue {
     pub(super) fn has_room(&self) -> bool {
         let in_memory = self.open.len() + self.keys_to_free;
         let is_in_window = in_memory - self.open.delayed() < self.limits.window;
-        // Records that were due already are delayed again after a change of leader, until its first tick.
+        // After a change of leader, records that were due already count as delayed until the first tick.
         is_in_window && in_memory < self.limits.window.saturating_add(self.limits.delayed)
     }
 
-    /// The offsets before this one have no records for workers.
+    /// Marks the offsets from `end` to `offset` as done, because they have no records for workers.
     fn pass_to(&mut self, offset: i64) {
         self.changes.set(self.end..offset, Stored::Done);
         self.move_end(offset);
     }
 
-    /// Goes over the offsets at `end` that need not be read: done ones, and without key order all that have a
-    /// stored state.
+    /// Advances `end` past the offsets that need not be read: those that are done and, without key order, all
+    /// that have a stored state.
     fn pass_known(&mut self) {
         while let Some((end, stored)) = self.stored_at_end() {
             match stored {

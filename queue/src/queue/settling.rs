@@ -13,7 +13,7 @@ use crate::open::{Record, State, Worker};
 use crate::settings::{MAX_LOCK_MS, Now, Order};
 use crate::stored::Cause;
 
-/// What a worker says about a record.
+/// The outcome that a worker reports for a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The record is done.
@@ -24,7 +24,7 @@ pub enum Outcome {
     RetryAfter(u64),
     /// The record is dead.
     Reject,
-    /// The worker has not looked at the record, so this delivery does not count.
+    /// The worker has not processed the record, so this delivery does not count.
     Unread,
     /// The worker needs the record for this many milliseconds from now on.
     Extend(u64),
@@ -35,7 +35,8 @@ pub enum Outcome {
 pub struct Settlement {
     /// The offsets of the records.
     pub offsets: Range<i64>,
-    /// The delivery that is meant. With `None`, it is the worker's newest: Kafka's clients name none.
+    /// The number of the delivery to settle. `None` means the worker's newest, because Kafka's clients send
+    /// none.
     pub deliveries: Option<u32>,
     /// The outcome of all these records.
     pub outcome: Outcome,
@@ -49,10 +50,10 @@ pub enum Refused {
         "this worker does not have the record at offset {0}: its lock has expired, or it is settled already"
     )]
     NotHeld(i64),
-    /// The ranges are wrong.
+    /// A range is empty, or the ranges overlap or are not in ascending order.
     #[error("ranges of offsets must not be empty, must not overlap, and must be in ascending order")]
     BadRanges,
-    /// The limit of delayed records, which is given, would be exceeded.
+    /// The limit of delayed records would be exceeded. The value is that limit.
     #[error("a partition of a queue has at most {0} delayed records; release the record, or reject it")]
     TooManyDelayed(usize),
 }
@@ -69,8 +70,8 @@ pub struct Letter {
 }
 
 impl Queue {
-    /// Applies all settlements, or none. Reply to the worker when the ticket is committed, or at once without
-    /// one. The time does not depend on the length of a range that is refused.
+    /// Applies all settlements, or none. Reply to the worker when the ticket is committed, or at once if
+    /// there is no ticket. The time to refuse a range does not depend on its length.
     pub fn settle(
         &mut self,
         worker: Worker,
@@ -86,7 +87,7 @@ impl Queue {
         Ok(waits.then(|| self.next_update()))
     }
 
-    /// A worker is gone. Its records are released, or unread if it was not allowed to go on.
+    /// Releases all records of a worker that is gone. With `are_unread`, their deliveries do not count.
     pub fn remove_worker(&mut self, worker: Worker, are_unread: bool, now: Now) {
         let outcome = if are_unread { Outcome::Unread } else { Outcome::Release };
         while let Some(offset) = self.open.first_held_by(worker) {
@@ -123,7 +124,7 @@ impl Queue {
         })
     }
 
-    /// This dead letter is durable, or the queue has no topic for it.
+    /// Reports that this dead letter is durable, or that the queue has no topic for it.
     pub fn archived(&mut self, letter: Letter) {
         match self.open.get(letter.offset).filter(|record| record.state == State::Archiving(letter.cause)) {
             Some(record) if record.key.is_some() && self.order == Order::KeyStrict => {
@@ -202,8 +203,9 @@ impl Queue {
         }
     }
 
-    /// Gives a record a state that must be committed before the record goes on. Otherwise a crash could undo
-    /// any number of deliveries, or bring back a record that has a dead letter.
+    /// Gives a record a state that must be committed before the record is delivered again or gets its dead
+    /// letter. Otherwise a crash could undo any number of deliveries, or bring back a record that has a dead
+    /// letter.
     pub(super) fn save(&mut self, offset: i64, state: State, is_suspect: bool) {
         let record = self
             .open

@@ -6,7 +6,7 @@ use super::Queue;
 use crate::open::{State, Worker};
 use crate::settings::{MAX_LOCK_MS, Now};
 
-/// Records that a worker has got.
+/// Consecutive records that were given to a worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
     /// The offsets of the records. Compaction may have removed some since they were read: settle those as

@@ -1,4 +1,4 @@
-//! Builds in one mutant at a time. The random runs must find it, or they would not find a new bug like it.
+//! Enables one mutant at a time. The random runs must find it, or they would not find a new bug like it.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

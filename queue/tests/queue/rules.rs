@@ -222,7 +222,8 @@ fn a_record_at_a_reused_offset_is_delivered() {
     partition.change_leader();
     assert_eq!(partition.take(A, 9), [1, 4, 5]);
 
-    // The new leader's snapshot protects them when the end of the old epoch is not known any more.
+    // The new leader's snapshot protects the reused offsets when the end of the old epoch is not known any
+    // more.
     let mut state = Restored::at(0);
     [old, partition.queue.snapshot()].iter().for_each(|update| state.apply(update, i64::MAX));
     partition.state = state;

@@ -8,7 +8,7 @@ fn below(end: u64) -> i64 {
     (random_u64() % end) as i64
 }
 
-/// What survives a leader.
+/// The state that survives the failure of a leader.
 #[derive(Default)]
 struct Disk {
     /// The due time and the number of each record in the schedule log.

@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::walker::{Seen, walk};
 
-/// States that the runs must reach. Otherwise they do not test them.
+/// The states that the runs must reach. Otherwise these states are not tested.
 const DEMANDED: &[&str] = &[
     "redelivered",
     "window full",

@@ -54,7 +54,7 @@ struct World<'a> {
     uncommitted: Vec<(Ticket, usize)>,
     /// Acknowledged offsets whose reply waits for a ticket.
     replies: Vec<(Ticket, i64)>,
-    /// What workers have got and not settled. Some of it has expired.
+    /// The deliveries that workers have received and not settled. Some of their locks have expired.
     jobs: Vec<Delivery>,
     /// The dead letter that is stored, and not yet reported to the queue.
     letter: Option<Letter>,

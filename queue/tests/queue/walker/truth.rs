@@ -1,5 +1,5 @@
 //! The log, and what has really happened to each record. The asserts are the guarantees of a queue; their
-//! numbers go on from those in `sim/src/invariant.rs`.
+//! numbers continue those in `sim/src/invariant.rs`.
 
 use std::ops::Range;
 
@@ -13,7 +13,7 @@ pub struct Delivery {
     pub deliveries: u32,
 }
 
-/// A place in the state log. A change of leader can undo what is at an uncommitted one.
+/// A position in the state log. A change of leader can undo an update at an uncommitted position.
 type Place = usize;
 
 #[derive(Debug, Default)]
@@ -23,9 +23,9 @@ struct Entry {
     is_compacted: bool,
     /// Its delivery, and when the lock ends.
     out: Option<(Delivery, u64)>,
-    /// The deliveries that were not unread.
+    /// The number of deliveries, without those that were settled as unread.
     tries: u32,
-    /// The changes of leader that have met it out, or with a return that was not committed.
+    /// How often the leader changed while the record was out, or while its return was not committed.
     forgiven: u32,
     returned: Option<Place>,
     delayed: Option<(Place, i64)>,
@@ -39,7 +39,7 @@ struct Entry {
 
 pub struct Truth {
     order: Order,
-    /// With the largest window so far.
+    /// The limits of the queue, with the largest window so far.
     limits: Limits,
     entries: Vec<Entry>,
     /// The offsets that are out.
