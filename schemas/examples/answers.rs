@@ -13,7 +13,7 @@ struct Question {
     kind: String,
     writer: String,
     reader: Option<String>,
-    /// The name and the text of each.
+    /// The name and the text of each referenced schema.
     #[serde(default)]
     references: Vec<(String, String)>,
     /// Records of the writer, in base64.

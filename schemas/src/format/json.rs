@@ -17,7 +17,7 @@ pub enum Json {
     Number(String),
     String(String),
     Array(Vec<Json>),
-    /// No name occurs twice.
+    /// The members of an object, in their order. No name occurs twice.
     Object(Vec<(String, Json)>),
 }
 
@@ -179,7 +179,7 @@ impl Reader<'_> {
         })
     }
 
-    /// If a name occurs twice, the last value counts, as in the parsers of the clients.
+    /// Reads an object. If a name occurs twice, the last value counts, as in the parsers of the clients.
     fn object(&mut self) -> serde_json::Result<Json> {
         let mut members = Vec::new();
         let mut places = HashMap::new();

@@ -28,7 +28,7 @@ impl Line {
         self.text
     }
 
-    /// Adds a value that is JSON as it is, after a comma if it needs one.
+    /// Appends a value that is already valid JSON, after a comma if it needs one.
     pub fn value(&mut self, value: impl fmt::Display) -> Result<(), Undecodable> {
         let comma = if self.text.is_empty() || self.text.ends_with(['[', '{', ':']) { "" } else { "," };
         _ = write!(self.text, "{comma}{value}");

@@ -1,10 +1,10 @@
 //! The search that all checks of compatibility share.
 //!
-//! A *claim* says that a part of the reader can read a part of the writer. A format lists what each claim
+//! A *claim* states that a part of the reader can read a part of the writer. A format lists what each claim
 //! *needs*: mostly other claims. Schemas can be recursive, so claims can need each other in a cycle. A claim
 //! holds unless a failure can be derived for it.
 //!
-//! The search looks at each claim once and uses no recursion. So a long chain of types needs no stack, and a
+//! The search visits each claim once and uses no recursion. So a long chain of types needs no stack, and a
 //! type that is reached on many paths needs no more time than others.
 
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -15,7 +15,7 @@ use crate::limits::{MAX_COMPARISON_STEPS, MAX_REASONS};
 
 /// The steps that the search itself spends on a need, and on each claim in it.
 const STEPS_PER_NEED: usize = 4;
-/// The steps of a path that a reason shows.
+/// The most steps of a path that a reason shows.
 const MAX_PATH_STEPS: usize = 16;
 
 /// A condition of a claim.

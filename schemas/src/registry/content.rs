@@ -1,4 +1,4 @@
-//! A schema as requests, replies and stored records have it, and a version of a subject.
+//! The content of a schema in requests, replies and stored records, and the versions of a subject.
 
 use std::sync::{Arc, OnceLock};
 
@@ -132,7 +132,7 @@ impl Version {
         (Arc::clone(&self.subject), self.number)
     }
 
-    /// The JSON object of replies. `deleted` is only there if it is true.
+    /// The version as a JSON object for replies. The field `deleted` is present only if it is true.
     pub fn to_json(&self) -> Value {
         let mut fields = self.content.to_json();
         fields["subject"] = json!(*self.subject);

@@ -86,7 +86,8 @@ impl State {
         Ok(Plan::new((id > self.highest_id).then(|| placeholder((id + 1).min(LAST_ID))), id))
     }
 
-    /// A soft-deleted referrer prevents only a hard delete, because its id must still resolve.
+    /// Refuses the delete if a version refers to this one. A soft-deleted referrer prevents only a hard
+    /// delete, because its id must still resolve.
     fn check_unused(&self, version: &Version, counts: impl Fn(&Version) -> bool) -> Result<(), Refusal> {
         let referrers = self.referrers(version).filter(|referrer| counts(referrer));
         let ids = Vec::from_iter(referrers.take(NAMED_REFERRERS).map(|referrer| referrer.id));
@@ -105,7 +106,7 @@ impl State {
         if versions.iter().any(|one| one.id == self.highest_id) {
             records.push(placeholder((self.highest_id + 1).min(LAST_ID)));
         }
-        // A newer version may refer to an older one.
+        // The newest version is deleted first, because it may refer to an older one.
         records.extend(versions.iter().rev().flat_map(|one| self.tombstones(&Key::Schema(one.place()))));
         if versions.len() == self.visible(subject, true).count() {
             records.extend(self.tombstones(&Key::DeleteSubject(subject.into())));

@@ -61,7 +61,8 @@ impl State {
         found: &mut Found<'a>,
     ) -> Result<(), String> {
         for reference in &content.references {
-            // This also ends a cycle, which only another registry can have stored.
+            // Skips a name that was already found. This also ends a cycle, which only another registry can
+            // have stored.
             if !found.names.insert(&reference.name) {
                 continue;
             }

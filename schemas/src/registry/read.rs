@@ -9,7 +9,7 @@ use super::content::Version;
 use super::refusal::{Code, Refusal};
 use super::state::State;
 
-/// A version, as a path names it.
+/// A version, as the path of a URL names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pick {
     /// The newest version that is not deleted.

@@ -46,8 +46,8 @@ impl Code {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Refusal {
-    /// The error code, for programs.
+    /// The machine-readable error code.
     pub code: Code,
-    /// The error message, for people.
+    /// The human-readable error message.
     pub message: String,
 }

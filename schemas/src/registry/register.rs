@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! - An id stands for one schema, and a schema that is registered again writes nothing.
-//! - A new version is compatible with the older ones as the level of its subject says, unless it is imported.
+//! - A new version is compatible with the older ones as its subject's compatibility level requires, unless it
+//!   is imported.
 //!
 //! Tested by `random_requests_keep_the_rules_also_after_compaction` and `each_level_checks_its_versions`.
 
@@ -72,7 +73,8 @@ impl Form {
     }
 }
 
-/// Whether all fields but the text match. Serializers do not know the metadata and rules of a version.
+/// Whether all fields except the text match. Metadata and rules may be missing in `wanted`, because
+/// serializers do not know them.
 fn fits(wanted: &Content, stored: &Content) -> bool {
     let has = |wanted: &Option<Value>, stored| wanted.is_none() || wanted == stored;
     wanted.kind == stored.kind
@@ -238,7 +240,8 @@ impl State {
         }
         let same = self.by_content.find(hash_of(&checked.content)).map(|place| self.indexed(place));
         let same = same.filter(|version| version.content == checked.content).min_by_key(|version| version.id);
-        // A deleted version may have the text of another registry.
+        // A deleted version may have a text that another registry has formatted, so the parsed forms are
+        // compared.
         let earlier = || self.equal_to(&Vec::from_iter(self.visible(subject, true)), checked, Form::Parsed);
         let earlier = || earlier().filter(|version| fits(&version.content, &checked.content));
         let next = Some(self.highest_id + 1).filter(|id| *id <= LAST_ID);
@@ -246,7 +249,7 @@ impl State {
         id.ok_or_else(|| Code::NOT_PERMITTED.because(format!("no id is left: an import has used {LAST_ID}")))
     }
 
-    /// An import must not change what an id or a version stands for.
+    /// Checks that an import does not change which schema an id or a version stands for.
     fn check_import(
         &self,
         (subject, number): (&str, i32),
@@ -280,7 +283,7 @@ impl State {
         Ok(())
     }
 
-    /// The conflicts with the newest version that has any.
+    /// The conflicts with the newest version that is not compatible with `schema`. Empty if there is none.
     fn conflicts_in(&self, subject: &str, schema: &Schema, level: Level) -> Vec<String> {
         let older = self.visible(subject, false).rev().take(if level.is_transitive { usize::MAX } else { 1 });
         let mut conflicts = older.map(|version| self.conflicts_with(version, schema, level));

@@ -16,7 +16,7 @@ const ONLY_STORED: [&str; 4] = ["defaultMetadata", "overrideMetadata", "defaultR
 /// The fields of a configuration that this registry does not implement, and that would change decisions.
 const UNSUPPORTED: [&str; 2] = ["alias", "compatibilityGroup"];
 
-/// Which versions a new one must be compatible with.
+/// A compatibility level: which versions a new version must be compatible with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Level {
     /// The name of the level in requests.
@@ -52,10 +52,10 @@ impl Level {
     }
 }
 
-/// Which changes are possible.
+/// The mode of a subject or of the registry: which changes are allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// The registry gives ids and versions. This is the default.
+    /// The registry assigns ids and versions. This is the default.
     ReadWrite,
     /// Requests can change only modes.
     ReadOnly,
@@ -101,13 +101,14 @@ impl State {
         own(subject).or_else(|| own(None)).unwrap_or(LEVELS[0])
     }
 
-    /// Whether schemas of a subject are normalized also if the request does not ask for it.
+    /// Whether schemas of a subject are normalized even if the request does not ask for it.
     pub(super) fn normalizes(&self, subject: &str) -> bool {
         let own = |subject| self.settings.get(&config_key(subject))?.get("normalize")?.as_bool();
         own(Some(subject)).or_else(|| own(None)) == Some(true)
     }
 
-    /// The configuration. `or_global`: a subject without one has that of the registry.
+    /// The configuration of a subject. With `or_global`, a subject without its own gets the global
+    /// configuration.
     pub fn config(&self, subject: Option<&str>, or_global: bool) -> Result<Fields, Refusal> {
         let own = self.settings.get(&config_key(subject));
         if let Some(subject) = subject.filter(|_| own.is_none() && !or_global) {
@@ -150,11 +151,11 @@ impl State {
         Ok(Plan::new(self.store(&key, subject, &value)?, answer))
     }
 
-    /// Removes a configuration. The answer is what it was.
+    /// Removes a configuration. The answer is the removed configuration.
     pub fn delete_config(&self, subject: Option<&str>) -> Result<Plan<Fields>, Refusal> {
         self.check_writable(subject)?;
         let mut before = self.config(subject, false).map_err(|why| Code::UNKNOWN_SUBJECT.because(why))?;
-        // Clients differ in the name under which they read the level here.
+        // Some clients read the level from `compatibility` here, and others from `compatibilityLevel`.
         before.insert("compatibility".to_owned(), json!(self.level(subject).name));
         Ok(Plan::new(self.unset(&config_key(subject)), before))
     }
@@ -192,7 +193,7 @@ impl State {
         Ok(Plan::new(self.store(&mode_key(subject), subject, &json!({ "mode": mode.name() }))?, mode))
     }
 
-    /// Removes a mode. The answer is what it was.
+    /// Removes a mode. The answer is the removed mode.
     pub fn delete_mode(&self, subject: Option<&str>) -> Result<Plan<Mode>, Refusal> {
         let before = subject.map_or(Ok(self.mode(None)), |subject| self.own_mode(subject));
         let before = before.map_err(|why| Code::UNKNOWN_SUBJECT.because(why))?;
@@ -232,7 +233,7 @@ impl State {
         }
     }
 
-    /// Refuses a name for a new subject. Names that another registry has stored stay usable.
+    /// Refuses an invalid name for a new subject. Names that another registry has stored stay usable.
     pub(super) fn check_name(&self, subject: &str) -> Result<(), Refusal> {
         let why = match subject {
             _ if self.subjects.contains_key(subject) => return Ok(()),

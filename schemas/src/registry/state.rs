@@ -44,7 +44,7 @@ pub(super) struct Parsed {
     pub bytes: usize,
 }
 
-/// Finds the versions that have some value.
+/// An index from a value, such as a schema id, to the versions that have this value.
 #[derive(Default)]
 pub(super) struct Index<T>(BTreeSet<(T, Place)>);
 
@@ -134,7 +134,7 @@ impl State {
         }
         self.index(&version, false);
         self.bytes -= version.bytes;
-        // Another schema may get this place, and parsed schemas contain those that they refer to.
+        // Clears the cache: another schema may get this place, and cached schemas contain their references.
         self.parsed = Mutex::default();
     }
 
@@ -155,7 +155,7 @@ impl State {
         self.at(place).expect("a version leaves the indexes when it is removed")
     }
 
-    /// The tombstones for all spellings of a key. A spelling without one would survive compaction.
+    /// The tombstones for all spellings of a key. A spelling without a tombstone would survive compaction.
     pub(super) fn tombstones(&self, key: &Key) -> impl Iterator<Item = Record> + use<'_> {
         let others = self.spellings.get(key).into_iter().flatten().cloned();
         others.chain([key.to_bytes()]).map(|key| Record { key, value: None })

@@ -16,7 +16,7 @@ pub type Fields = Map<String, Value>;
 pub(super) const PLACEHOLDER: &str = "_ringlog_highest_id";
 /// The prefix of a subject in one of Confluent's contexts.
 pub(super) const CONTEXT: &str = ":.";
-/// Clients keep ids in signed integers of 32 bits.
+/// The highest schema id, because clients store ids as signed 32-bit integers.
 pub(super) const LAST_ID: u32 = i32::MAX as u32;
 
 /// A record to append.
@@ -58,12 +58,14 @@ pub(super) enum Key {
 }
 
 impl Key {
-    /// The order of the fields does not matter, and further ones are ignored. `None`: the key is unknown.
+    /// Parses a key. The order of its fields does not matter, and unknown fields are ignored. `None` if the
+    /// key is unknown.
     pub fn parse(bytes: &[u8]) -> Option<Key> {
         let fields: Value = serde_json::from_slice(bytes).ok()?;
         let subject = match &fields["subject"] {
             Value::Null => None,
-            // Each context has ids of its own, which would be taken for those of other schemas.
+            // A subject in a context is refused: each context has its own ids, which would collide with other
+            // ids.
             subject => Some(Arc::from(subject.as_str().filter(|name| !name.starts_with(CONTEXT))?)),
         };
         Some(match fields["keytype"].as_str()? {
@@ -114,7 +116,7 @@ impl Version {
     pub(super) fn from_stored(place: Place, mut fields: Fields, bytes: usize) -> Option<Version> {
         let content = Content::take_from(&mut fields).ok()?;
         let [id, deleted, ..] = ["id", "deleted", "subject", "version"].map(|name| fields.remove(name));
-        // An emptied map keeps its memory.
+        // An emptied map keeps its memory, so it is replaced by a new one.
         let other = if fields.is_empty() { Fields::new() } else { fields };
         let is_deleted = deleted == Some(json!(true));
         Some(Version { is_deleted, other, bytes, ..Version::new(place, id_in(&id?)?, content) })

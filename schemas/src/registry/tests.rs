@@ -101,7 +101,7 @@ impl Registry {
         Registry::replaying(kept.map(|(_, record)| record.clone()))
     }
 
-    /// All that requests can see.
+    /// The whole state that requests can read.
     fn shown(&self) -> Value {
         let versions = self.state.subjects("", true).flat_map(|subject| self.state.visible(subject, true));
         let settings = self.state.settings.iter().map(|(key, value)| json!([format!("{key:?}"), value]));
@@ -137,7 +137,7 @@ fn an_equal_schema_has_one_id_and_is_written_once_for_a_subject() {
     assert_eq!(registry.register("a", r#" { "type" : "string" } "#), Ok(1));
     assert_eq!(registry.topic.len(), 1);
     assert_eq!(registry.register("b", r#"{"type":"string"}"#), Ok(1));
-    // Avro's canonical form would take these two for one.
+    // Avro's canonical form would treat these two schemas as equal.
     assert_eq!(registry.register("c", &record("x")), Ok(2));
     assert_eq!(registry.register("c", &record("x?")), Ok(3));
 }

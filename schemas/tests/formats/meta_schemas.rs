@@ -6,7 +6,8 @@ use crate::parse_with;
 
 pub const DRAFTS: [&str; 5] = ["draft-04", "draft-06", "draft-07", "draft/2019-09", "draft/2020-12"];
 
-/// Keywords with single quotes; for each of [`DRAFTS`], `+` if they are valid; and a part of the error.
+/// Each case has: keywords with single quotes; for each of [`DRAFTS`], `+` if they are valid; and a part of
+/// the error.
 pub const CASES: &[(&str, &str, &str)] = &[
     ("'unknown':{'type':1},'default':{'type':1},'const':{'type':1}", "+++++", ""),
     ("'id':1", "-++++", "at /id: 1 is not of type 'string'"),

@@ -82,7 +82,7 @@ struct Generator<'a> {
 }
 
 impl Generator<'_> {
-    /// A schema that is valid for the crate.
+    /// A schema that the crate `jsonschema` accepts.
     fn schema(&mut self, depth: usize) -> Value {
         let mut schema = Map::new();
         for _ in 0..8 {

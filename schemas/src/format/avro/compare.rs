@@ -1,5 +1,5 @@
 //! Decides whether one Avro schema can read the records of another, by the specification's "Schema
-//! Resolution". As in the Java library, logical types play no part.
+//! Resolution". As in the Java library, logical types are ignored.
 
 use std::collections::HashSet;
 
@@ -94,7 +94,7 @@ fn field_need(field: &Field, written: Option<&Field>) -> Option<Need<Claim>> {
     }
 }
 
-/// Whether two types other than unions fit, without a look at their contents.
+/// Whether two types other than unions match. Their contents are not compared.
 fn matches(reader: &Type, writer: &Type) -> bool {
     match (reader, writer) {
         (Type::Long, Type::Int)

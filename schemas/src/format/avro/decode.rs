@@ -1,4 +1,4 @@
-//! Turns Avro's binary encoding into JSON for people.
+//! Turns Avro's binary encoding into human-readable JSON.
 //!
 //! This is not Avro's JSON encoding. A union is the value of its branch, without the name of the type around
 //! it. Bytes are in base64, and a decimal is a number. Other logical types are shown as their underlying
@@ -33,8 +33,8 @@ struct Decoder<'a> {
 }
 
 impl<'a> Decoder<'a> {
-    /// The recursion ends at the depth limit of the line: only a union opens no bracket, and none is in
-    /// another.
+    /// Decodes one value. The depth limit of the line bounds the recursion: every nested type but a union
+    /// opens a bracket, and no union directly contains another.
     fn value(&mut self, id: Id) -> Result<(), Undecodable> {
         match &self.types.all[id] {
             Type::Null => self.line.value("null"),

@@ -38,7 +38,7 @@ enum Type {
     },
     Array(Id),
     Map(Id),
-    /// No branch is a union.
+    /// The branches of a union. No branch is itself a union.
     Union(Vec<Id>),
     Fixed {
         name: Name,

@@ -301,8 +301,8 @@ fn name_of(schema: &Json, outer: &str) -> Result<Name, Invalid> {
     if PRIMITIVES.contains(&full.as_str()) {
         return Err(Invalid(format!("{full} is a primitive type, and cannot be the name of another")));
     }
-    // Connectors make namespaces from the names of topics and hosts, and the Java library took them until
-    // 1.12.
+    // Connectors make namespaces from the names of topics and hosts, and the Java library accepted their
+    // special characters until 1.12.
     let is_allowed = |sign: char| sign.is_alphanumeric() || matches!(sign, '_' | '-' | '$');
     if !space.is_empty() && space.split('.').any(|part| part.is_empty() || !part.chars().all(is_allowed)) {
         return Err(Invalid(format!("{} is not a valid namespace", quoted(space))));

@@ -1,8 +1,8 @@
 //! Decides whether one JSON Schema accepts all values that another allows.
 //!
-//! A yes is certain. A no can also mean that no rule here can judge a change, and its reason says so.
-//! `format` and `default` are annotations, so they play no part. In particular, a default does not make up
-//! for a required property, although it does in Confluent's registry.
+//! The result "compatible" is certain. "Incompatible" can also mean that no rule here can judge a change; the
+//! reason then states that. `format` and `default` are annotations, so they are ignored. In particular, a
+//! default does not make up for a required property, although it does in Confluent's registry.
 
 use super::graph::{ARRAY, At, Constant, FRACTION, Graph, Keyword, NUMBER, OBJECT, TYPE_NAMES, Types};
 use super::same::Same;
@@ -10,7 +10,7 @@ use super::writer::{Patterns, Writer};
 use crate::format::errors::quoted;
 use crate::format::proof::{self, Budget, Need, TooComplex};
 
-/// The reader accepts all values of the writer.
+/// The claim that the reader accepts all values of the writer.
 pub type Claim<'a> = (At<'a>, Writer<'a>);
 
 pub fn cannot_read(reader: &Graph, writer: &Graph) -> Vec<String> {
@@ -38,7 +38,7 @@ pub fn cannot_read(reader: &Graph, writer: &Graph) -> Vec<String> {
     })
 }
 
-/// Collects the needs of one claim.
+/// Collects the conditions (`Need`) of one claim.
 pub struct Judge<'a, 'b> {
     pub reader: At<'a>,
     pub writer: &'b Writer<'a>,
@@ -129,7 +129,7 @@ impl<'a> Judge<'a, '_> {
         Ok(true)
     }
 
-    /// The keywords whose subschemas apply to the value itself.
+    /// Checks the keywords whose subschemas apply to the value itself.
     fn in_place(&mut self, types: Types) -> Result<(), TooComplex> {
         let reader = self.reader;
         let writer = self.writer;
@@ -190,8 +190,8 @@ impl<'a> Judge<'a, '_> {
         Ok(())
     }
 
-    /// A value that matches one branch of the writer's `oneOf` matches no other. Drops the copies of those
-    /// others.
+    /// Drops the candidates that are equal to a branch of the writer's `oneOf` other than the chosen one. A
+    /// value that matches one branch of a `oneOf` matches no other.
     fn without_rivals(&mut self, candidates: Vec<At<'a>>) -> Result<Vec<At<'a>>, TooComplex> {
         let mut left = Vec::new();
         'candidates: for candidate in candidates {

@@ -1,4 +1,5 @@
-//! Exact numbers. As floats, the bounds 2^63 - 1 and 2^63 would be equal, and 0.3 no multiple of 0.1.
+//! Exact numbers. As floats, the bounds 2^63 - 1 and 2^63 would be equal, and 0.3 would not be a multiple of
+//! 0.1.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -43,7 +44,8 @@ impl Decimal {
         self.unit() >= 0
     }
 
-    /// The answer is also no if a number has too many digits to decide it.
+    /// Whether this number is a multiple of `divisor`. Also false if a number has too many digits to decide
+    /// that.
     pub fn is_multiple_of(&self, divisor: &Decimal) -> bool {
         if self.digits.is_empty() || self == divisor {
             return true;

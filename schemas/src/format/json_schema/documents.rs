@@ -45,8 +45,8 @@ pub struct Documents<'a> {
     named: HashMap<String, Place<'a>>,
     /// The subschemas by their addresses.
     places: HashMap<*const Json, Place<'a>>,
-    /// The members of each object that a pointer has led through. A search in thousands of them would be
-    /// slow.
+    /// An index of the members of each object that a JSON pointer has passed through. A linear search in
+    /// thousands of members would be slow.
     members: HashMap<*const Json, HashMap<&'a str, &'a Json>>,
 }
 

@@ -11,7 +11,8 @@ use crate::format::json::Json;
 /// No chain of keywords that apply to the same value, such as `$ref` and `allOf`, is a cycle.
 pub struct Graph {
     pub nodes: Vec<Node>,
-    /// All documents, if one has a `$dynamicRef` or `$recursiveRef`. Its meaning can depend on any of them.
+    /// All documents, if one has a `$dynamicRef` or `$recursiveRef`. Such a reference can depend on any
+    /// document.
     pub dynamic_scope: Option<String>,
 }
 
@@ -19,7 +20,7 @@ pub struct Node {
     pub checks: Checks,
     /// The subschemas by their name, pattern or index. The key is empty for a keyword with one subschema.
     pub children: BTreeMap<Keyword, BTreeMap<String, usize>>,
-    /// The steps that one look at the node takes, without its constants.
+    /// The steps of the budget that one visit of the node costs, without its constants.
     pub steps: usize,
 }
 

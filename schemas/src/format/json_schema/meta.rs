@@ -235,8 +235,8 @@ fn is_anchor(name: &str, first: &str, further: &str) -> bool {
         && name.chars().all(|sign| sign.is_ascii_alphanumeric() || further.contains(sign))
 }
 
-/// In draft 4, `1.0` is not an integer. A large float is one, because `serde_json` reads an integer of more
-/// than 64 bits as a float.
+/// Whether a number is an integer. In draft 4, `1.0` is not. A large float counts as an integer, because
+/// `serde_json` reads an integer of more than 64 bits as a float.
 fn is_integer(number: &Number, draft: Draft) -> bool {
     match number.as_f64().filter(|_| number.is_f64()) {
         None => true,

@@ -25,8 +25,8 @@ use super::errors::Undecodable;
 use super::json::compact;
 use super::line::utf8;
 
-/// Removes the spaces of a record. The record is not checked against its schema, so that a wrong one is
-/// shown.
+/// Removes the spaces of a record. The record is not checked against its schema, so that an invalid record
+/// can be shown too.
 pub fn decode(payload: &[u8]) -> Result<String, Undecodable> {
     compact(utf8(payload)?).map_err(|reason| Undecodable(format!("the record {reason}")))
 }

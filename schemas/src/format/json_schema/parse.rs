@@ -52,8 +52,8 @@ pub fn normalized(stored: &str) -> String {
     schema.to_string()
 }
 
-/// The longest chain of subschemas that apply to the same value. A validator would never leave a cycle of
-/// them.
+/// The length of the longest chain of subschemas that apply to the same value. A cycle is an error, because a
+/// validator would loop forever.
 fn height(nodes: &[Node], id: usize, above: usize, heights: &mut [Option<usize>]) -> Result<usize, Invalid> {
     let mut longest = heights[id].unwrap_or_default();
     if above + longest > MAX_DEPTH {
@@ -201,7 +201,7 @@ fn checks(place: &Place<'_>) -> Checks {
     for (is_upper, inclusive, exclusive) in
         [(false, "minimum", "exclusiveMinimum"), (true, "maximum", "exclusiveMaximum")]
     {
-        // In draft 4, the exclusive keyword is a flag of the other one.
+        // In draft 4, `exclusiveMinimum` and `exclusiveMaximum` are flags of `minimum` and `maximum`.
         for (name, is_exclusive) in
             [(inclusive, get(exclusive) == Some(&Json::Bool(true))), (exclusive, true)]
         {

@@ -1,6 +1,6 @@
-//! Finds subschemas that are equal but for their annotations and the paths of their references.
+//! Finds subschemas that are equal except for their annotations and the paths of their references.
 //!
-//! An unchanged subschema is compatible, also if it has keywords that no other rule can judge.
+//! An unchanged subschema is compatible, even if it has keywords that no other rule can judge.
 
 use std::collections::{HashMap, HashSet};
 

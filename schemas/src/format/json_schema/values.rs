@@ -1,4 +1,4 @@
-//! What a claim needs for the keywords of numbers, strings, arrays and objects.
+//! The conditions of a claim for the keywords of numbers, strings, arrays and objects.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -13,7 +13,8 @@ use crate::format::errors::{quoted, shortened};
 use crate::format::proof::TooComplex;
 
 impl<'a> Judge<'a, '_> {
-    /// `constants` has all values of the writer, if it lists them.
+    /// Checks the keywords for these types. `constants` has all values of the writer, if the writer lists
+    /// them.
     pub fn values(&mut self, types: Types, constants: Option<&[&'a Constant]>) -> Result<(), TooComplex> {
         match constants {
             Some(constants) => {
@@ -164,7 +165,7 @@ impl<'a> Judge<'a, '_> {
         Ok(())
     }
 
-    /// The properties that the reader or the writer names.
+    /// Checks the properties that the reader or the writer names.
     fn properties(&mut self) -> Result<(), TooComplex> {
         let reader = self.reader;
         let writer = self.writer;
@@ -193,7 +194,7 @@ impl<'a> Judge<'a, '_> {
         Ok(())
     }
 
-    /// The properties that neither side names.
+    /// Checks the properties that neither side names.
     fn other_properties(&mut self) -> Result<(), TooComplex> {
         let reader = self.reader;
         let writer = self.writer;
@@ -226,7 +227,7 @@ impl<'a> Judge<'a, '_> {
         Ok(())
     }
 
-    /// The keywords that say which and how many properties an object has.
+    /// Checks the keywords that limit which and how many properties an object has.
     fn presence(&mut self) -> Result<(), TooComplex> {
         let reader = self.reader;
         let writer = self.writer;
@@ -275,7 +276,8 @@ impl<'a> Judge<'a, '_> {
 }
 
 impl Bound {
-    /// Whether a number is within the bound. With `is_exclusive`, the number itself need not be.
+    /// Whether a number is within the bound. With `is_exclusive`, the number may also equal an exclusive
+    /// bound.
     fn covers(&self, number: &Decimal, is_exclusive: bool) -> bool {
         match number.cmp(&self.limit) {
             Ordering::Equal => is_exclusive || !self.is_exclusive,

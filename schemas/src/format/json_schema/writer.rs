@@ -1,7 +1,7 @@
 //! What is known about the values that a writer can produce at one place.
 //!
-//! Each answer may describe more values than the writer has, never fewer. That keeps a yes of the comparison
-//! true.
+//! Each answer may describe more values than the writer has, never fewer. So the comparison never reports
+//! "compatible" wrongly.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -12,7 +12,8 @@ use crate::format::proof::{Budget, TooComplex};
 
 /// The levels of properties and choices in which [`Writer::excludes`] looks for a difference.
 const EXCLUSION_DEPTH: usize = 4;
-/// A larger regular expression is not run. Its time grows with its size.
+/// The size limit of a compiled regular expression. A larger one is not run, because the time grows with the
+/// size.
 const MAX_REGEX_BYTES: usize = 32 << 10;
 
 /// The values that all of `parts` allow.
@@ -59,7 +60,7 @@ impl<'a> Writer<'a> {
         })
     }
 
-    /// The cost of a copy or a hash.
+    /// The steps of the budget that copying or hashing this writer costs.
     pub fn steps(&self) -> usize {
         self.parts.len() + 3 * self.chosen.len() + self.only.map_or(0, Constant::steps)
     }

@@ -1,7 +1,7 @@
 //! The files that a schema can import without a reference. Confluent's clients do not register them.
 //!
-//! `prost-reflect` has those of `google/protobuf/`. For the others, this file declares the names, types and
-//! numbers that records depend on.
+//! `prost-reflect` has the files of `google/protobuf/`. For the others, this file declares the names, types
+//! and numbers that records depend on.
 
 pub const META: &str = "confluent/meta.proto";
 

@@ -91,8 +91,9 @@ fn message(
     Ok(needs)
 }
 
-/// A reader that has a oneof must have all its fields, because it would take a missing one for "not set".
-/// They may be outside of it. A renamed oneof is known by its fields.
+/// Checks that a reader with a oneof of the writer has all fields of that oneof. Otherwise it would read a
+/// missing field as "not set". The reader may have the fields outside the oneof. A renamed oneof is
+/// recognized by its fields.
 fn complete(reader: &MessageDescriptor, written: &OneofDescriptor, has_name: bool) -> Option<Need<Claim>> {
     let is_read = |field: &FieldDescriptor| reader.get_field(field.number()).is_some();
     let missing = written.fields().find(|field| oneof(field).is_some() && !is_read(field))?;

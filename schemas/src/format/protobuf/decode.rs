@@ -1,7 +1,7 @@
-//! Turns Protobuf's binary encoding into JSON for people.
+//! Turns Protobuf's binary encoding into human-readable JSON.
 //!
 //! This is not Protobuf's JSON mapping. Fields have their names from the schema, all integers are numbers,
-//! and well-known types are shown as the messages that they are. A field without presence is shown also if it
+//! and well-known types are shown as the messages that they are. A field without presence is shown even if it
 //! has its default. Unknown fields and extensions are left out. Bytes are in base64.
 //!
 //! The decoder writes the line directly, because a `DynamicMessage` can be hundreds of times as large as its
@@ -48,7 +48,7 @@ pub fn check_size(message: &MessageDescriptor, bytes: &[u8], limit: usize) -> Re
         if depth > MAX_DEPTH + 2 {
             return Err(too_deep());
         }
-        // In the text, each value of an option can have long names.
+        // Values of options count more, because each can be printed with long names.
         let is_options = message.as_ref().is_some_and(|message| message.name().ends_with("Options"));
         let weight = if is_options { OPTION_WEIGHT } else { weight };
         let mut input = Input(bytes);
@@ -90,7 +90,7 @@ fn message_by_indexes(
     for _ in 1..count {
         let index = index()?;
         let declared = || message.child_messages().filter(|inner| !inner.is_map_entry()).nth(index);
-        // A serializer that works with the text does not count the entries of maps.
+        // A serializer that uses the schema's text does not count the messages of map entries.
         let inner =
             message.child_messages().nth(index).filter(|inner| !inner.is_map_entry()).or_else(declared);
         message = inner.ok_or_else(unknown)?;
@@ -204,7 +204,7 @@ impl Decoder {
     fn message(&mut self, message: &MessageDescriptor, pieces: &[Wire<'_>]) -> Result<(), Undecodable> {
         self.line.open('{')?;
         let values = self.values(message, pieces)?;
-        // `fields()` would give the order of the numbers.
+        // The order of the declarations is needed. `fields()` would sort the fields by number.
         let declared = message.descriptor_proto().field.iter();
         for field in declared.filter_map(|field| message.get_field(field.number().cast_unsigned())) {
             let values = values.get(&field.number()).map_or(&[][..], Vec::as_slice);
@@ -245,7 +245,7 @@ impl Decoder {
         let value = entry.map_entry_value_field();
         let mut members = Vec::new();
         let mut seen = HashSet::new();
-        // Of the entries with one key, the last one counts.
+        // If several entries have the same key, the last one counts.
         for &wire in entries.iter().rev() {
             let mut values = self.values(entry, &[wire])?;
             let written =
@@ -289,7 +289,7 @@ fn zero(kind: &Kind) -> Wire<'static> {
     }
 }
 
-/// A number that is too large for its type is truncated, as in all implementations of Protobuf.
+/// Writes a scalar. A number that is too large for its type is truncated, as in all Protobuf implementations.
 fn scalar(line: &mut Line, field: &FieldDescriptor, kind: &Kind, wire: Wire<'_>) -> Result<(), Undecodable> {
     let signed = |number: u64| (number >> 1).cast_signed() ^ -(number & 1).cast_signed();
     match (kind, wire) {

@@ -62,7 +62,7 @@ impl Linker<'_> {
         let parsed = protox::file::File::from_source("line", &plain)
             .map_err(|error| Invalid(shortened(&format!("{error:?}").replacen("line:", "line ", 1), 300)))?;
         let mut file = FileDescriptorProto::from(parsed);
-        // The linker would search all these places for each of its errors.
+        // The source locations are dropped, because the linker would search all of them for each error.
         file.source_code_info = None;
         // Some clients register `descriptor.proto` itself. The built-in version takes its place.
         if file.package() == "google.protobuf"

@@ -30,8 +30,8 @@ use super::source::Source;
 
 /// Returns the stored form and the linked schema.
 pub fn parse(text: &str, references: &[Source<'_>]) -> Result<(String, File), Invalid> {
-    // `screen` refuses each input that is known to make the two crates panic, but they assume more of their
-    // input than they check. A further case should fail only its request.
+    // `screen` refuses each input that is known to make `protox` or `prost-reflect` panic, but they assume
+    // more of their input than they check. Any other panic should fail only its request.
     std::panic::catch_unwind(|| link_and_print(text, references))
         .unwrap_or_else(|_| Err(Invalid("the Protobuf parser has panicked on this schema".into())))
 }
@@ -40,8 +40,7 @@ fn link_and_print(text: &str, references: &[Source<'_>]) -> Result<(String, File
     let file = match from_base64(text) {
         None => link::link(text, references)?,
         Some(encoded) => {
-            // Only the imports say what a custom option means, so a first pass without them finds the
-            // imports.
+            // The imports define the custom options, so a first pass without these options finds the imports.
             let first = link::link(&descriptor_to_text(&encoded, &DescriptorPool::global())?, references)?;
             link::link(&descriptor_to_text(&encoded, first.linked.parent_pool())?, references)?
         }

@@ -104,7 +104,7 @@ fn literals(value: &Value, kind: &Kind) -> Vec<String> {
                 let key = literals(&key.clone().into(), &inner).concat();
                 format!("{{ key: {key}, value: {} }}", literals(value, &inner).concat())
             };
-            // The entries come from a hash table.
+            // The entries come from a hash table, so they are sorted to get a stable text.
             let mut entries: Vec<String> = entries.iter().map(entry).collect();
             entries.sort();
             return entries;

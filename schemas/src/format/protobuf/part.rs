@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use prost_reflect::{DynamicMessage, Value};
 
-/// A message of `descriptor.proto`. The types of `prost-types` cannot serve, because they drop custom
+/// A message of `descriptor.proto`. The types of `prost-types` are not usable, because they drop custom
 /// options.
 #[derive(Clone, Copy)]
 pub struct Part<'a>(pub &'a DynamicMessage);

@@ -139,7 +139,7 @@ impl<'a> Printer<'a> {
         for fields in
             owner.parts("extension").chunk_by(|one, other| one.text("extendee") == other.text("extendee"))
         {
-            // A message cannot stand inside an `extend`, so each group ends one.
+            // A message cannot be declared inside an `extend`, so the block ends after each group.
             for fields in fields.split_inclusive(|&field| kind(field) == Some(Type::Group)) {
                 self.gap();
                 self.open(&format!("extend {}", self.type_name(fields[0].name("extendee"), &scope.name)))?;
@@ -228,7 +228,7 @@ impl<'a> Printer<'a> {
         };
         let mut options = Vec::from_iter(field.text("default_value").map(|value| match kind(field) {
             Some(Type::String) => format!("default = {}", string(value.as_bytes())),
-            // A descriptor has the default of bytes with its escapes.
+            // In a descriptor, the default of a `bytes` field is already escaped.
             Some(Type::Bytes) => format!("default = \"{value}\""),
             _ => format!("default = {}", value.replace("NaN", "nan")),
         }));

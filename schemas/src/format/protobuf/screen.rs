@@ -1,4 +1,4 @@
-//! Refuses what would make `protox` or `prost-reflect` overflow the stack, panic, or take too long.
+//! Refuses schemas that would make `protox` or `prost-reflect` overflow the stack, panic, or take too long.
 
 use std::collections::HashSet;
 
@@ -189,8 +189,8 @@ fn token_bytes(rest: &str, first: char) -> Result<usize, &'static str> {
     Err("a string has no end")
 }
 
-/// Writes a string with ASCII only. Without optimization, the lexer of `protox` takes a stack frame for each
-/// other byte.
+/// Escapes the non-ASCII bytes of a string. In an unoptimized build, the lexer of `protox` takes a stack
+/// frame for each such byte.
 fn escaped(token: &str) -> Result<String, &'static str> {
     let mut ascii = String::new();
     let mut is_escaped = false;
@@ -213,7 +213,8 @@ fn full_name(scope: &str, name: &str) -> Result<String, Invalid> {
     Ok(full)
 }
 
-/// The linker compares each member with each range, and keeps an error for each range that contains it.
+/// Refuses ranges that overlap, are empty or are too many. The linker compares each member with each range,
+/// and keeps an error for each range that contains the member.
 fn ranges(owner: &str, ranges: impl Iterator<Item = (i32, i32)>) -> Result<(), Invalid> {
     let mut ranges: Vec<(i32, i32)> = ranges.collect();
     at_most(ranges.len(), MAX_RANGES, "ranges of numbers in a message or enum")?;
@@ -224,7 +225,8 @@ fn ranges(owner: &str, ranges: impl Iterator<Item = (i32, i32)>) -> Result<(), I
     Ok(())
 }
 
-/// Older clients write a map as a message with the option `map_entry`. The linker assumes its shape.
+/// Checks a message with the option `map_entry`, which older clients write for a map. The linker assumes that
+/// the message has the right shape.
 fn map_entry(name: &str, message: &DescriptorProto) -> Result<(), Invalid> {
     let mut options = message.options.iter().flat_map(|options| &options.uninterpreted_option);
     let is_entry = options.any(|option| {
