@@ -49,7 +49,7 @@ pub struct Gate {
     stage: Stage,
     logins: Logins,
     sessions: Sessions,
-    /// The number of this node, and what its pages share.
+    /// The number of this node, and the state that all pages of the console share.
     node: OnceCell<(u32, Arc<console::Console>)>,
     /// The threads of the API and of the console. Each is started by its first request.
     api: OnceCell<Api>,
@@ -79,7 +79,7 @@ impl Gate {
         registry: Option<Port>,
     ) -> Result<Response<Body>, Problem> {
         let mut request = request.map(Body::new);
-        // An operator who switches the registry on means it to be used.
+        // An operator who enables the registry wants other machines to use it, so `--console` is ignored.
         let console =
             if registry.is_some() && self.stage.registry().is_on() { Console::On } else { self.console };
         let changes = ![Method::GET, Method::HEAD].contains(request.method());
@@ -90,7 +90,7 @@ impl Gate {
             request.headers_mut().insert(header::AUTHORIZATION, authorization);
             request.extensions_mut().insert(HasSession);
         }
-        // A person who opens the console has not tried to log in yet, so the audit gets no refusal.
+        // A user who opens the console has not tried to log in yet, so no refusal is audited.
         let has_proof = request.headers().contains_key(header::AUTHORIZATION) || client.certificate.is_some();
         let opens_page = !changes && console::has_path(request.uri().path());
         if opens_page && !has_proof && client.caller.needs_login() && self.stage.phase() == Phase::Serving {
@@ -99,7 +99,7 @@ impl Gate {
         let (cores, caller) = self.authenticate(request.headers(), client).await?;
         if place.get().is_none() {
             let free = CONNECTIONS.try_acquire().ok().zip(cores.connections().reserve());
-            // Without a place, a client of the registry gets its answer, and its connection ends.
+            // If no slot is free, a registry client still gets its answer, and then the connection ends.
             if free.map(|free| place.get_or_init(|| free)).is_none() && registry.is_none() {
                 return Err(Problem::unavailable("this broker has no room for another connection"));
             }
@@ -113,7 +113,7 @@ impl Gate {
         })
     }
 
-    /// Answers a request for the console. A browser without a login gets the form for one.
+    /// Answers a request for the console. A browser that is not logged in gets the login form.
     pub async fn answer_with_page(
         &self,
         request: Request<Incoming>,
@@ -224,7 +224,7 @@ fn check_request(
     console: Console,
 ) -> Result<PortClient, Problem> {
     hosts.check(text(headers, "host")).map_err(problem)?;
-    // A proxy on this machine passes on the requests of others.
+    // A request that a local proxy has forwarded does not count as local.
     client.caller.is_local &=
         !["forwarded", "x-forwarded-for", "x-real-ip"].iter().any(|name| headers.contains_key(*name));
     check_setting(console, &client.caller, changes)?;
@@ -234,7 +234,7 @@ fn check_request(
     Ok(client)
 }
 
-/// A field of a form or of a query.
+/// The value of a field in a URL-encoded form or query.
 fn field(encoded: &[u8], name: &str) -> String {
     form_urlencoded::parse(encoded).find(|(own, _)| own == name).unwrap_or_default().1.into_owned()
 }
@@ -274,7 +274,7 @@ fn check_setting(console: Console, caller: &Caller, changes: bool) -> Result<(),
     guards::check_tls(caller).map_err(problem)
 }
 
-/// An unauthenticated client must not get more here than the operator has opened on purpose.
+/// Refuses an unauthenticated client of another machine, unless the listener is marked as insecure.
 fn check_stranger(caller: &Caller) -> Result<(), Problem> {
     match caller.listener.authentication {
         _ if caller.proof != Proof::None || caller.is_local || caller.listener.is_insecure => Ok(()),
@@ -285,7 +285,7 @@ fn check_stranger(caller: &Caller) -> Result<(), Problem> {
     }
 }
 
-/// Browsers state where a request comes from, and a page cannot change that. Other programs state nothing.
+/// Checks the origin that a browser sends, which a page cannot forge. Other programs send none, and pass.
 fn is_same_origin(headers: &HeaderMap) -> bool {
     match (text(headers, "sec-fetch-site"), text(headers, "origin")) {
         (Some(site), _) => ["same-origin", "none"].contains(&site),

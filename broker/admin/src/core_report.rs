@@ -45,7 +45,7 @@ pub struct CoreReport {
     pub acks: [Latencies; 2],
     pub requests: [Vec<Requests>; Listener::COUNT],
     pub clients: Vec<ClientReport>,
-    /// The bytes of all clients since the start.
+    /// The bytes that all clients have transferred since the start, for each listener.
     pub transferred: [Transferred; Listener::COUNT],
     pub security: Counts,
     pub traffic: BTreeMap<u64, Traffic>,
@@ -57,7 +57,7 @@ pub struct CoreReport {
     /// `None` without an object store.
     pub remote: Option<Figures>,
     pub changes: Changes,
-    /// The other node of each connection.
+    /// The peer of each connection to another node.
     pub peer_connections: Vec<NodeId>,
 }
 
@@ -75,7 +75,7 @@ pub struct Logs {
     pub quarantined: u64,
     /// The ids of the topics with a quarantined partition.
     pub quarantined_topics: BTreeSet<u64>,
-    /// By the id of the topic.
+    /// The size of the logs, by topic id.
     pub bytes: BTreeMap<u64, u64>,
     pub followers: BTreeMap<NodeId, FollowerLag>,
 }
@@ -101,20 +101,20 @@ pub struct ClusterReport {
     pub crowded: u64,
     /// The rack and the machine of this node.
     pub place: Option<(String, String)>,
-    /// By node: the replicas that move there.
+    /// The number of replicas that are moving to each node.
     pub arriving: BTreeMap<NodeId, u64>,
-    /// How many partitions move, and the first ones.
+    /// The number of partitions that are moving, and the first of these moves.
     pub moves: (u64, Vec<Move>),
     pub active_nodes: u64,
-    /// The nodes that do not run. Without a leader of the quorum, those that this one does not hear.
+    /// The nodes that are not active. If the quorum has no leader: those that are silent or down.
     pub fenced: Vec<NodeId>,
     /// What the nodes report about themselves.
     pub symptoms: BTreeMap<NodeId, Vec<Symptom>>,
     pub side_files: Option<usize>,
-    /// Without a leader of the quorum, the counts of partitions are old.
+    /// Whether the quorum has a leader. Without one, the counts of partitions may be outdated.
     pub has_leader: bool,
     pub is_leader: bool,
-    /// The quorum has a majority, could have one without this node, and would lose it now.
+    /// The quorum would lose its majority if this node stopped now. False if it always needs this node.
     pub is_needed: bool,
     /// While this node waits to join: which voters are missing, and why.
     pub missing_voters: Option<String>,
@@ -165,7 +165,7 @@ pub async fn why_not_serving(shard: Rc<Shard>) -> Option<String> {
 pub async fn of_core(clients: Rc<Clients>) -> CoreReport {
     let (shard, mut pace) = (clients.shard(), Pace::new());
     let (logs, queues) = (logs(shard, &mut pace).await, queues::of_shard(shard, &mut pace).await);
-    // A client that leaves during the walk is counted as connected or as departed.
+    // A client that disconnects during this loop is counted either as connected or as departed.
     let (connected, mut transferred, mut reports) = (clients.connected(), clients.departed(), Vec::new());
     for client in connected {
         let (listener, stream) = (client.listener(), client.stream());
@@ -213,7 +213,7 @@ async fn logs(shard: &Shard, pace: &mut Pace) -> Logs {
     logs
 }
 
-/// Each partition of this core.
+/// A report for each partition of this core.
 pub async fn of_partitions(shard: Rc<Shard>) -> Vec<PartitionReport> {
     let (mut all, mut pace) = (Vec::<PartitionReport>::new(), Pace::new());
     while let Some(partition) = shard.store().partition_after(all.last().map(|last| last.id)) {

@@ -4,10 +4,10 @@ use std::fmt::{Display, Write};
 
 use ringlog_reactor::Latencies;
 
-/// Every name begins with this.
+/// The prefix of every metric name.
 const PREFIX: &str = "ringlog_";
 
-/// The two formats differ in the name of a counter's family, and in their end.
+/// The two text formats. They differ in the name of a counter's family, and in how a page ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     OpenMetrics,
@@ -99,7 +99,7 @@ impl Series<'_> {
     }
 }
 
-/// The value of a label. Clients choose the names of groups.
+/// Escapes the value of a label, because clients choose the names of groups.
 struct Escaped<'a>(&'a mut String);
 
 impl Write for Escaped<'_> {

@@ -32,17 +32,17 @@ pub struct PortClient {
     pub certificate: Option<Vec<u8>>,
 }
 
-/// The host names of this port. A web page can give its own name the address of this machine, and a browser
-/// would then let it read the answers (DNS rebinding).
+/// The host names that this port accepts. Without this list, a web page could point its own name at this
+/// machine, and a browser would let the page read the answers (DNS rebinding).
 pub struct Hosts(Vec<String>);
 
 impl Hosts {
-    /// These names, with or without ports, besides `localhost` and IP addresses.
+    /// Accepts these names, with or without ports, and also `localhost` and IP addresses.
     pub fn new<'a>(names: impl Iterator<Item = &'a String>) -> Hosts {
         Hosts(names.map(|name| host_of(name)).chain(["localhost".to_owned()]).collect())
     }
 
-    /// Checks the header `Host`. Only programs send none.
+    /// Checks the header `Host`. A request without it passes, because browsers always send it.
     pub fn check(&self, header: Option<&str>) -> Result<(), Refusal> {
         let Some(host) = header.map(host_of) else { return Ok(()) };
         if host.parse::<IpAddr>().is_ok() || self.0.contains(&host) {
@@ -108,7 +108,7 @@ pub fn login_needed() -> Refusal {
     (StatusCode::UNAUTHORIZED, why.to_owned())
 }
 
-/// Makes a SASL message of an `Authorization` header, so that the credentials of the other ports work.
+/// Converts an `Authorization` header to a SASL message, so that the credentials of the other ports work.
 fn sasl_message(authorization: &str) -> Option<(Mechanism, Vec<u8>)> {
     let (scheme, rest) = authorization.trim().split_once(' ')?;
     if scheme.eq_ignore_ascii_case("bearer") {

@@ -1,7 +1,7 @@
-//! Decides what it means when a client ends its half of a connection.
+//! Decides what it means when a client closes its half of a connection.
 //!
-//! Scripts close their half directly after the request of a probe, and still read the answer. A client that
-//! waits for records has left, and must not keep its place or get jobs.
+//! Scripts close their half directly after the request of a probe, and still read the answer. But a client
+//! that closes it while waiting for records has disconnected, and must not keep its slot or get jobs.
 
 use std::cell::Cell;
 use std::io;

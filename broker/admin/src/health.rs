@@ -1,4 +1,4 @@
-//! The health checks. An error is the reason, for people.
+//! The health checks. An error is a human-readable reason for the failure.
 
 use ringlog_broker_base::limits::{CORE_ANSWERS_WITHIN, CORE_HANGS_AFTER};
 
@@ -15,7 +15,7 @@ pub async fn live(observer: &Observer) -> Result<(), String> {
     }
 }
 
-/// Whether clients should come to this node. With a full disk they should, because reads work.
+/// The readiness check. A node with a full disk is still ready, because reads work.
 pub async fn ready(observer: &Observer) -> Result<(), String> {
     if observer.stage.phase() == Phase::Joining
         && let Some(report) = observer.current_cluster().await
@@ -34,7 +34,7 @@ pub async fn ready(observer: &Observer) -> Result<(), String> {
     pulses.into_iter().find_map(|pulse| pulse.error).map_or(Ok(()), Err)
 }
 
-/// Whether the cluster is whole, so that one more node may be restarted.
+/// Checks that the cluster has no faults, so that one more node may be restarted.
 pub async fn cluster(observer: &Observer) -> Result<(), String> {
     ready(observer).await?;
     let report = observer.current_cluster().await.ok_or("the state of the cluster is not known in time")?;
@@ -42,8 +42,8 @@ pub async fn cluster(observer: &Observer) -> Result<(), String> {
     if faults.is_empty() { Ok(()) } else { Err(faults.join("; ")) }
 }
 
-/// Whether this node can stop without taking the majority of its cluster with it. A node that does not answer
-/// may stop, because it does not help the others.
+/// Checks that the quorum keeps its majority if this node stops. A node that does not answer may stop,
+/// because it does not help the others.
 pub async fn majority(observer: &Observer) -> Result<(), String> {
     match observer.current_cluster().await.filter(|report| report.is_needed) {
         Some(report) => {

@@ -26,10 +26,10 @@ type NodeRow = [f32; 4 + 2 * BUCKETS];
 /// The busiest topics or groups, by the hash of their name, sorted by that hash.
 type Rows<const N: usize> = Box<[(u64, [f32; N])]>;
 
-/// The figures of some time. Rates are means over that time, and lags are peaks.
+/// The figures of one time interval. Rates are means over the interval, and lags are peaks.
 #[derive(Clone)]
 struct Point {
-    /// In milliseconds on the clock of the recorder.
+    /// The interval, in milliseconds on the recorder's clock.
     time: Range<u64>,
     node: NodeRow,
     lag_seconds: f32,
@@ -43,7 +43,7 @@ const _: () = {
     assert!((HISTORY_TIERS[0].1 + HISTORY_TIERS[1].1 + HISTORY_TIERS[2].1) * point <= MAX_HISTORY_BYTES);
 };
 
-/// Each tier has all the recent time, in longer points than the one before.
+/// The recent points, in tiers. Each tier reaches the present, with longer points than the tier before it.
 #[derive(Default)]
 pub struct History {
     names: RandomState,
@@ -67,7 +67,7 @@ fn combined<const N: usize>(old: &Rows<N>, new: &Rows<N>, combine: impl Fn(f32, 
     busiest(pairs.into_iter().map(|(name, (old, new))| (name, from_fn(|at| combine(old[at], new[at])))))
 }
 
-/// A name without a row was idle, unless busier ones have taken all places.
+/// The row of a name. A name without a row was idle; but if all rows are in use, its figures are unknown.
 fn row_of<const N: usize>(rows: &Rows<N>, name: u64) -> Option<[f32; N]> {
     match rows.binary_search_by_key(&name, |(own, _)| *own) {
         Ok(at) => Some(rows[at].1).filter(|row| !row[0].is_nan()),
@@ -91,7 +91,7 @@ impl Point {
     }
 }
 
-/// The mean and the peak of the rows that overlap a time.
+/// The mean and the peak of the rows that overlap an interval.
 fn over<const N: usize>(
     points: &VecDeque<Point>,
     time: &Range<u64>,
@@ -109,7 +109,7 @@ fn over<const N: usize>(
 }
 
 impl History {
-    /// Adds what was measured for a time, which is after all earlier ones.
+    /// Adds the measurements of an interval, which must come after all earlier intervals.
     pub fn add<'a>(
         &mut self,
         time: Range<u64>,
@@ -138,7 +138,7 @@ impl History {
         }
     }
 
-    /// The figures of a subject, from the finest tier that reaches back so far.
+    /// The figures of a subject, from the finest tier that covers the length of the window.
     pub fn line(&self, subject: &Subject, window: Window, now_ms: u64) -> Line {
         let (step, slots) = (u64::from(window.step_ms), u64::from(window.slots));
         let reaches = |(length, most): &(std::time::Duration, usize)| {

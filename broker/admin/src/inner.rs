@@ -1,5 +1,5 @@
-//! Makes the connections of inner clients: a pair of sockets to this node, and to another node a connection
-//! to its port for nodes. Both ends count among the connections of their nodes.
+//! Opens the connections of inner clients: a socket pair to this node, or a connection to the peer port of
+//! another node. Both ends count among the connections of their nodes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -30,7 +30,7 @@ use tokio_rustls::TlsConnector;
 
 /// Connects as `caller`. `own` is the number of this node.
 pub fn dialer(cores: Cores, own: u32, caller: Caller) -> Dialer {
-    // Each request is authenticated, so the connection need not end with one authentication.
+    // Each HTTP request is authenticated, so the connection need not end when one authentication expires.
     let caller = Caller { expires: None, ..caller };
     Dialer::Tokio(Arc::new(move |node| {
         let (cores, caller) = (cores.clone(), caller.clone());

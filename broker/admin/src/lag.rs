@@ -27,15 +27,15 @@ use super::pace::Pace;
 
 /// The name for the sum of the groups that have no series of their own.
 const OTHERS: &str = "other";
-/// A longer name of a group is cut off.
+/// A group name with more bytes is truncated.
 const NAME_BYTES: usize = 256;
 
 /// The lag of all groups.
 #[derive(Default)]
 pub struct Lags {
-    /// By name.
+    /// The lag of each group, by its name.
     pub groups: BTreeMap<String, GroupLag>,
-    /// By partition and committed offset, for the next time.
+    /// The backlogs by partition and committed offset. The next measurement reuses them.
     backlogs: BTreeMap<(PartitionId, i64), Backlog>,
     waits: Waits,
 }
@@ -49,7 +49,7 @@ type Waits = BTreeMap<String, BTreeMap<(PartitionId, i64), Instant>>;
 pub struct GroupLag {
     pub members: usize,
     pub rebalances: u64,
-    /// By the id of the topic. `None`: it is not known for some partition.
+    /// The lag by topic id. `None`: the lag of some partition is unknown.
     pub topics: BTreeMap<u64, Option<TopicLag>>,
     /// For a group without any offset: all records of the partitions that its members have.
     pub uncommitted: TopicLag,
@@ -77,8 +77,8 @@ impl TopicLag {
         }
     }
 
-    /// The records that the group has passed since an earlier lag, and those that were appended. `None`: the
-    /// two sums are not of the same partitions.
+    /// How many records the group has read since an earlier measurement, and how many were appended. `None`:
+    /// the two measurements do not cover the same partitions.
     pub fn read_and_written(&self, before: &TopicLag) -> Option<(i64, i64)> {
         let read = self.place.1.wrapping_sub(before.place.1);
         let written = read.saturating_add(self.records - before.records);
@@ -96,7 +96,7 @@ impl TopicLag {
     }
 }
 
-/// A group, as its coordinator has copied it.
+/// A group's committed offsets, as its coordinator has copied them.
 #[derive(Default)]
 struct Committed {
     name: String,
@@ -124,7 +124,8 @@ pub async fn measure_all(cores: &Cores, before: &Lags) -> Option<Lags> {
     Some(Lags { groups: sum(groups, &backlogs, &waits), backlogs, waits })
 }
 
-/// Compares offsets and not timestamps, because all records of a batch can have the same timestamp.
+/// Finds since when each group has been waiting at the same offset. Compares offsets and not timestamps,
+/// because all records of a batch can have the same timestamp.
 fn waits(
     groups: &[Committed],
     backlogs: &BTreeMap<(PartitionId, i64), Backlog>,
@@ -140,7 +141,7 @@ fn waits(
     groups.iter().filter(|group| group.members > 0).map(of_group).collect_cold()
 }
 
-/// Runs on a core. A log that cannot be read now has no groups.
+/// Copies the groups of this core's coordinators. Skips a log that cannot be read now.
 async fn copy_groups(coordinators: Rc<Coordinators<GroupCoordinator>>) -> Vec<Committed> {
     let (shard, mut all, mut pace) = (coordinators.shard(), Vec::new(), Pace::new());
     for log in logs_on(shard, GROUPS_TOPIC) {
@@ -181,7 +182,7 @@ fn sum(
     backlogs: &BTreeMap<(PartitionId, i64), Backlog>,
     waits: &Waits,
 ) -> BTreeMap<String, GroupLag> {
-    // Groups with members keep their names first.
+    // Only the first groups get series of their own, so groups with members come first.
     groups.sort_cold_by_key(|group| (Reverse(group.members > 0), group.name.clone()));
     let mut all: BTreeMap<String, GroupLag> = BTreeMap::new();
     for (place, Committed { name, members, epoch, offsets, is_new }) in groups.into_iter().enumerate() {

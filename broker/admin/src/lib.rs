@@ -2,9 +2,9 @@
 //!
 //! The admin port: health checks, metrics, and the figures of `ringlog top`, over HTTP.
 //!
-//! A thread of its own serves it from before the recovery until the process ends. `server` answers requests,
-//! after `guards` has checked them. `observer` collects what the answers need: `core_report` and `lag` run on
-//! the cores. `health`, `metrics` and `top` turn that into pages.
+//! A dedicated thread serves the port from before the recovery until the process ends. `server` answers
+//! requests, after `guards` has checked them. `observer` collects what the answers need: `core_report` and
+//! `lag` run on the cores. `health`, `metrics` and `top` turn that into pages.
 //!
 //! The port also has the paths of `ringlog_broker_http`. `api` and `logins` authenticate their requests, and
 //! `inner` connects their handlers with the cluster. For the console, `recorder` keeps a `history`,
@@ -72,7 +72,7 @@ pub fn start_with(config: &mut NodeConfig, stage: &Stage) {
         tracing::warn!(
             "no health checks and no metrics: cannot listen on {}: {}; choose another address with --admin-listen HOST:PORT",
             admin.listen,
-            // Scripts wait for "ready" in the log, which the system's text has in "already in use".
+            // Scripts search the log for "ready", so avoid the system's text "already in use".
             if error.kind() == io::ErrorKind::AddrInUse {
                 "the port is taken".to_owned()
             } else {
@@ -82,7 +82,7 @@ pub fn start_with(config: &mut NodeConfig, stage: &Stage) {
     }
 }
 
-/// Starts the schema registry and opens its port, as far as the settings have them.
+/// Starts the schema registry and opens its port, if the settings enable them.
 ///
 /// # Errors
 /// If the port is taken, or there is no room for a thread.
@@ -120,7 +120,7 @@ fn serve(
     listener.set_nonblocking(true)?;
     let address = listener.local_addr()?;
     let files = config.open_files.min(usize::try_from(probe::open_files()?.soft).unwrap_or(usize::MAX));
-    // With a low limit, two connections fit into the spare descriptors of a node.
+    // With a low limit of open files, allow two connections: they fit into the node's spare descriptors.
     let has_many = files >= 16 * MAX_ADMIN_CONNECTIONS;
     let connections = if has_many { MAX_ADMIN_CONNECTIONS } else { 2 };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -1,5 +1,5 @@
-//! Remembers good credentials for a minute, because HTTP sends them with each request and the hash of a
-//! password is slow.
+//! Caches valid credentials for a minute, because HTTP sends them with each request and hashing a password is
+//! slow.
 //!
 //! Invariant: a login is checked again after any change of users or ACLs, and when its token expires. Tested
 //! by `this_machine_needs_a_login_for_records`.

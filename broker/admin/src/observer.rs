@@ -22,17 +22,17 @@ const SHARED_FOR: Duration = Duration::from_millis(500);
 /// Lags may need reads from the disk. The longer these reads take, the longer the lags are shared, up to this
 /// time.
 const LAGS_SHARED_FOR: Duration = Duration::from_secs(10);
-/// Kubernetes waits one second for a probe.
+/// How long a probe waits for a core. Kubernetes waits one second for a probe.
 const PROBE_WITHIN: Duration = Duration::from_millis(500);
 
-/// A file system that hangs must not stop the thread of the health checks.
+/// A separate thread measures the disk space, so that a hanging file system cannot block the health checks.
 static SPACE: Workers = Workers::new("admin-space", 1);
 
-/// All that is known about the node at one moment. What has not answered in time is missing.
+/// All that is known about the node at one moment. Reports that did not arrive in time are missing.
 pub struct Snapshot {
     pub stage: Stage,
     pub config: Arc<BrokerConfig>,
-    /// By the number of the core. Empty until the recovery has ended.
+    /// The report of each core, by core number. Empty until the recovery has ended.
     pub cores: Vec<Option<Arc<CoreReport>>>,
     pub cluster: Option<Arc<ClusterReport>>,
     pub lags: Arc<Lags>,
@@ -88,7 +88,7 @@ fn shared<T: Clone + 'static>(time: Duration) -> Rc<Refreshed<T>> {
     Refreshed::new(time..=time)
 }
 
-/// Lets a core make a report.
+/// Asks a core to make a report.
 fn ask<C: 'static, F: Future<Output: Send + 'static> + 'static>(
     report: &Rc<Refreshed<Arc<F::Output>>>,
     (cores, core): (&Cores, u32),
@@ -104,7 +104,7 @@ async fn in_time<T: Clone + 'static>(report: &Refreshed<T>) -> Option<T> {
 }
 
 impl Observer {
-    /// For the node that reports to `stage`.
+    /// Creates the observer of the node that reports to `stage`.
     pub fn new(stage: Stage, config: BrokerConfig) -> Observer {
         Observer {
             stage,
@@ -182,7 +182,7 @@ impl Observer {
             }
         }
         snapshot.cluster = in_time(&self.cluster).await;
-        // Many offsets can take longer than a scrape may. Then it has the lags of the last round.
+        // With many offsets, measuring can take longer than a scrape may. The last lags are used then.
         snapshot.lags = self.lags.within(CORE_ANSWERS_WITHIN).await.unwrap_or_default();
         snapshot
     }

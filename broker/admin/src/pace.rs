@@ -1,13 +1,13 @@
-//! Divides a long walk on a core into slices, so that its clients do not notice it.
+//! Divides a long loop on a core (a walk) into time slices, so that the core's clients do not notice it.
 //!
-//! A task that only yields can be polled hundreds of times before the core asks the kernel for news. So the
-//! walk sleeps between its slices.
+//! A task that only yields can be polled hundreds of times before the core polls the kernel for I/O events.
+//! So the walk sleeps between its slices.
 
 use std::time::Duration;
 
 use ringlog_reactor::{Instant, now, sleep};
 
-/// A slice on a quiet core, and the pause after it.
+/// The length of a slice on a quiet core, and of the pause after it.
 const SLICE: Duration = Duration::from_micros(15);
 const PAUSE: Duration = Duration::from_micros(60);
 /// The clock is read after this many steps.
@@ -35,7 +35,7 @@ impl Pace {
         }
         let paused = now();
         sleep(PAUSE).await;
-        // The pauses of a busy core are long. The walk gets an eighth of its time, so that it ends.
+        // On a busy core, pauses are long. A slice lasts an eighth of the pause, so that the walk finishes.
         self.slice_ends = now() + (paused.elapsed() / 8).clamp(SLICE, LONGEST);
     }
 }

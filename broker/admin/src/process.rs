@@ -1,4 +1,4 @@
-//! What the kernel knows about this process. `None` without `/proc`.
+//! What the kernel knows about this process. All functions return `None` if there is no `/proc`.
 
 use std::fs;
 

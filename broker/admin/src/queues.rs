@@ -14,7 +14,7 @@ use super::pace::Pace;
 /// The group and the topic of a queue.
 pub type QueueName = (Arc<str>, String);
 
-/// A queue, over some of its partitions.
+/// The figures of a queue, summed over some of its partitions.
 #[derive(Clone, Copy, Default)]
 pub struct QueueSum {
     pub ready: u64,
@@ -22,14 +22,14 @@ pub struct QueueSum {
     pub delayed: u64,
     pub archiving: u64,
     pub parked: u64,
-    /// Acknowledged, released, retried and rejected.
+    /// The numbers of acknowledged, released, retried and rejected records.
     pub settled: [u64; 4],
     /// The timestamp of the oldest batch that is not done.
     pub oldest_ms: Option<i64>,
     pub redelivered: u64,
     pub dead: u64,
     pub lost: u64,
-    /// The most workers of any partition, because a worker is in each.
+    /// The most workers of any partition. It is no sum, because a worker joins every partition.
     pub workers: u64,
 }
 

@@ -51,7 +51,7 @@ pub struct Recorder {
     clients: Vec<Client>,
 }
 
-/// The rate in each bucket.
+/// The rate per second in each bucket of a histogram.
 fn rates(now: &Latencies, before: &Latencies, seconds: f64) -> Vec<f32> {
     let totals = |all: &Latencies| -> [u64; BUCKETS] {
         let mut totals = all.buckets().map(|(_, total)| total);
@@ -67,7 +67,7 @@ fn rate(now: u64, before: u64, seconds: f64) -> f32 {
 }
 
 impl Recorder {
-    /// Runs until the process ends.
+    /// Takes samples and answers requests, until the process ends.
     pub async fn run(observer: &Observer, requests: Receiver<Asked>) {
         let mut recorder = Recorder {
             began: Instant::now(),

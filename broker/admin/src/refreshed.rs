@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-/// A value stays valid for the time that it took to make, multiplied by this, within `valid_for`.
+/// A value stays valid for this many times as long as it took to make, within the range `valid_for`.
 const USED_FOR: u32 = 10;
 
 /// A value that costs the cores some work, and that all requests share for a while.
@@ -21,13 +21,13 @@ pub struct Refreshed<T> {
     valid_for: RangeInclusive<Duration>,
     /// The newest value, and until when it is used.
     last: RefCell<Option<(T, Instant)>>,
-    /// When the work on the next one began.
+    /// When the work on the next value began.
     asked_at: Cell<Option<Instant>>,
     made: Notify,
 }
 
 impl<T: Clone + 'static> Refreshed<T> {
-    /// No value yet.
+    /// Creates the cache, which has no value yet.
     pub fn new(valid_for: RangeInclusive<Duration>) -> Rc<Refreshed<T>> {
         Rc::new(Refreshed {
             valid_for,
@@ -37,7 +37,7 @@ impl<T: Clone + 'static> Refreshed<T> {
         })
     }
 
-    /// Begins to make the next value, unless that is not needed.
+    /// Starts making the next value, unless the last one is still valid or the work has started already.
     pub fn refresh(self: &Rc<Self>, make: impl Future<Output = Option<T>> + 'static) {
         let is_valid = self.last.borrow().as_ref().is_some_and(|(_, until)| Instant::now() < *until);
         if is_valid || self.asked_at.get().is_some() {

@@ -21,7 +21,7 @@ use super::stage::{Phase, Stage};
 
 /// The name of the registry in audit records and quotas. Its permissions come from [`Proof::Registry`].
 const USER: &str = "ringlog-registry";
-/// How often the registry looks whether the node serves clients.
+/// How often the registry checks whether the node serves clients.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 struct Node {
@@ -34,7 +34,7 @@ struct Node {
 pub fn start(config: &NodeConfig, stage: &Stage) -> io::Result<Option<TcpListener>> {
     let bind = |address| {
         let cannot = |error: io::Error| {
-            // Scripts wait for "ready" in the log, which the system's text has in "already in use".
+            // Scripts search the log for "ready", so avoid the system's text "already in use".
             let is_taken = error.kind() == io::ErrorKind::AddrInUse;
             let why = if is_taken { "the port is taken".to_owned() } else { error.to_string() };
             io::Error::other(format!("cannot listen on {address}: {why}; choose another --registry-listen"))

@@ -63,7 +63,7 @@ const INDEX: &str = "Ringlog
 /api/v1/openapi.yaml the requests for records, queues and groups
 /registry/subjects   the schema registry, with --registry on
 ";
-/// The header of all answers that has the broker's `--listen`, so that a command knows which broker it asks.
+/// All answers have this header with the broker's `--listen`, so that a command knows which broker answered.
 pub const LISTEN_HEADER: &str = "ringlog-listen";
 const JSON: &str = "application/json";
 /// The first byte of a TLS connection.
@@ -120,7 +120,7 @@ impl AsRef<[u8]> for Unread {
 }
 
 impl Server {
-    /// For the node that reports to `stage`.
+    /// Creates the server of the node that reports to `stage`.
     pub fn new(stage: Stage, config: NodeConfig, hosts: Hosts, port: Port) -> Rc<Server> {
         let gate = Gate::new(config.console, stage.clone());
         let has_console = port == Port::Admin && config.console != Console::Off;
@@ -163,19 +163,19 @@ impl Server {
         }
     }
 
-    /// Serves a connection for a limited time, unless it gets a place of the API.
+    /// Serves a connection for a limited time, or without that limit if it gets a slot of the API.
     async fn keep(self: Rc<Self>, socket: TcpStream, place: Rc<Place>) {
         let mut serving = pin!(self.connect(socket, &place));
         if timeout(ADMIN_REPLY_WITHIN, &mut serving).await.is_err() && place.get().is_some() {
-            // The client has its error, or has left.
+            // Ignores the result: the client has received the error, or has disconnected.
             let _ = serving.await;
         }
     }
 
-    /// The port has plain HTTP, and also TLS if the broker has a certificate.
+    /// Serves a connection with plain HTTP, or with TLS if the client asks and the broker has a certificate.
     async fn connect(&self, socket: TcpStream, place: &Place) -> std::io::Result<()> {
         socket.set_nodelay(true)?;
-        // This also ends a connection whose client is there, and takes no byte.
+        // This also closes a connection whose client is alive but reads nothing.
         SockRef::from(&socket).set_tcp_user_timeout(Some(HTTP_IDLE_FOR))?;
         let (address, mut first) = (socket.peer_addr()?.ip(), [0]);
         socket.peek(&mut first).await?;
@@ -227,7 +227,7 @@ impl Server {
             .header_read_timeout(HTTP_IDLE_FOR);
         let (stream, sending) = tokio::io::split(stream);
         let stream = tokio::io::join(Receiving { stream, is_patient: &is_patient }, sending);
-        // The client has its error, or has left.
+        // Ignores the result: the client has received the error, or has disconnected.
         let _ = settings.serve_connection(TokioIo::new(stream), service_fn(answer)).await;
     }
 
@@ -287,7 +287,7 @@ impl Server {
         let path = request.uri().path().trim_end_matches('/');
         let view = path.strip_prefix("/api/v1/top/").and_then(|name| View::from_str(name, true).ok());
         let table = match path {
-            // Only a browser that opens a page sends this.
+            // Only a browser that opens a page sends this header.
             "" if self.has_console && request.headers().contains_key(header::UPGRADE_INSECURE_REQUESTS) => {
                 return Ok(console::redirect("/console", &[]));
             }

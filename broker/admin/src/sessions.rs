@@ -1,5 +1,5 @@
-//! The logins of browsers. A session keeps the credentials of its login, and they are checked for each
-//! request like any others. So it ends with its password or its token.
+//! The sessions of browsers. A session keeps the credentials of its login, and they are checked for each
+//! request like any others. So a session ends when its password or its token becomes invalid.
 //!
 //! Invariant: the credentials are encrypted with the cookie, and only the browser has that. Tested by
 //! `a_session_opens_only_with_its_cookie`.
@@ -19,11 +19,11 @@ use ringlog_broker_base::limits::{CONSOLE_SESSION_FOR, MAX_CONSOLE_SESSIONS_OF_U
 struct Session {
     user: String,
     began: Instant,
-    /// The header `Authorization`.
+    /// The encrypted header `Authorization`.
     sealed: Vec<u8>,
 }
 
-/// By the hash of their cookie.
+/// The sessions, by the hash of their cookie.
 #[derive(Default)]
 pub struct Sessions(RefCell<HashMap<Vec<u8>, Session>>);
 
@@ -39,7 +39,7 @@ fn id_of(key: &[u8]) -> Vec<u8> {
     digest(&SHA256, key).as_ref().to_vec()
 }
 
-/// Browsers share cookies among the ports of a host, and each port may be another broker.
+/// The name includes the port: browsers share cookies among ports, and each port may be another broker.
 fn cookie_name(headers: &HeaderMap) -> String {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     format!("ringlog-{}", host.rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).unwrap_or(0))

@@ -1,4 +1,4 @@
-//! How far a node is with its start or its stop, for the threads that report it.
+//! The progress of a node's start or stop, for the threads that report it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
@@ -32,7 +32,7 @@ pub enum Phase {
     Stopping,
 }
 
-/// How far a node is with its start or its stop, for the threads that report it. Clones show the same node.
+/// The progress of a node's start or stop, for the threads that report it. Clones share the same state.
 #[derive(Clone)]
 pub struct Stage(Arc<Mutex<State>>);
 
@@ -73,7 +73,7 @@ impl Stage {
         self.state().phase
     }
 
-    /// The phase and its progress, for people. It reads a file, so it is not for a core.
+    /// Describes the phase and its progress as text. It reads a file, so do not call it on a core.
     pub fn describe(&self) -> String {
         let (phase, seconds) = {
             let state = self.state();
@@ -101,7 +101,7 @@ impl Stage {
         (state.phase, state.since) = (phase, Instant::now());
     }
 
-    /// The cores have started, and begin their recovery.
+    /// Notes that the cores have started, and begin their recovery.
     #[doc(hidden)]
     pub fn recover(&self, cores: &Cores) {
         self.state().cores = Some(cores.clone());

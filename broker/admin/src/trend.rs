@@ -11,9 +11,9 @@ const TREND_OVER: f64 = 60.0;
 
 /// What is remembered about one reader of one topic. Times are seconds since the start of the recorder.
 pub struct Trend {
-    /// The time of the oldest record that is left, and since when it is that one.
+    /// The timestamp of the oldest unread record, and since when it has not changed.
     oldest: (Option<i64>, f64),
-    /// The dead letters that are not stored, and since when their number has not fallen.
+    /// The number of dead letters that are not stored yet, and since when it has not fallen.
     archiving: (u64, f64),
     /// The lag at two earlier times, the older first.
     earlier: [(f64, TopicLag); 2],

@@ -1,4 +1,4 @@
-//! The metrics of the object store. A cluster without one has none of them.
+//! The metrics of the object store. A cluster without an object store does not report them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -47,7 +47,7 @@ pub fn problems(all: &Snapshot) -> Option<usize> {
     Some(of_cores(all).flat_map(|core| &core.problems).collect_cold::<BTreeSet<_>>().len())
 }
 
-/// The seconds since the newest point, or since the newest exact one, and the seconds between two points.
+/// The age of the newest (or newest exact) restore point, and the interval between points, in seconds.
 pub fn point_age(all: &Snapshot, is_exact: bool) -> Option<(f64, f64)> {
     let figures = of_cores(all).next()?;
     let age_ms = wall_clock_ms().saturating_sub(figures.points_ms?[usize::from(is_exact)]).max(0);

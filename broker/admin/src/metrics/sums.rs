@@ -41,12 +41,12 @@ pub fn cluster(all: &Snapshot, to: &mut Series<'_>, value: fn(&ClusterReport) ->
     all.cluster.iter().for_each(|cluster| to.add(&[], value(cluster)));
 }
 
-/// A count that only the metadata quorum knows. Without its leader there is no series.
+/// Adds a count that only the metadata quorum knows. There is no series while the quorum has no leader.
 pub fn of_quorum(all: &Snapshot, to: &mut Series<'_>, value: fn(&ClusterReport) -> u64) {
     all.cluster.iter().filter(|cluster| cluster.has_leader).for_each(|cluster| to.add(&[], value(cluster)));
 }
 
-/// A count of nodes. A new node knows none before it has joined, so it has no series.
+/// Adds a count of nodes. A new node has no such series until it has joined, because it knows no nodes.
 pub fn of_nodes(all: &Snapshot, to: &mut Series<'_>, value: fn(&ClusterReport) -> u64) {
     let known = all.cluster.iter().filter(|cluster| cluster.active_nodes > 0 || !cluster.fenced.is_empty());
     known.for_each(|cluster| to.add(&[], value(cluster)));
@@ -154,13 +154,13 @@ pub fn scheduled(all: &Snapshot, to: &mut Series<'_>) {
     sums.into_iter().take(MAX_NAMED_GROUPS).for_each(|(topic, records)| to.add(&[topic], records));
 }
 
-/// The first queues by name, so that clients cannot make the page grow without a limit.
+/// Calls `add` only for the first queues by name, so that clients cannot make the page grow without a limit.
 pub fn each_queue(all: &Snapshot, mut add: impl FnMut(&str, &str, QueueSum)) {
     let sums = sum_by(whole(all).flat_map(|core| &core.queues).map(|(name, sum)| (name, *sum)));
     sums.into_iter().take(MAX_NAMED_GROUPS).for_each(|((group, topic), sum)| add(group, topic, sum));
 }
 
-/// The partitions of a topic of a mirror that this node leads.
+/// The lag of a mirrored topic, over the partitions that this node leads.
 #[derive(Clone, Copy, Default)]
 pub struct MirrorLag {
     pub records: i64,
@@ -168,7 +168,7 @@ pub struct MirrorLag {
     pub stopped: u64,
 }
 
-/// By the names of the mirror and the topic.
+/// The lags by mirror name and topic name.
 pub fn mirror_lags(all: &Snapshot) -> BTreeMap<(&str, &str), MirrorLag> {
     let mut lags = BTreeMap::<_, MirrorLag>::new();
     for progress in whole(all).flat_map(|core| &core.mirrors) {
@@ -203,7 +203,7 @@ pub fn peer_connections(all: &Snapshot, to: &mut Series<'_>) {
     sums.into_iter().for_each(|(node, count)| to.add(&[node], count));
 }
 
-/// `in_ms` gets the start and the end of the certificate that ends first.
+/// Adds a series for each certificate file. `in_ms` gets the validity period of the one that expires first.
 pub fn certificates(all: &Snapshot, to: &mut Series<'_>, in_ms: fn(i64, i64) -> i64) {
     let Some(secrets) = all.stage.security().map(|security| security.secrets()) else { return };
     secrets
@@ -216,7 +216,7 @@ pub fn keys_fetched(all: &Snapshot, to: &mut Series<'_>) {
     issuer.into_iter().for_each(|issuer| to.add(&[], issuer.fetched_ms().unwrap_or(0) / 1000));
 }
 
-/// A new node that waits for the others has no core that could report it.
+/// Adds whether the quorum has a leader. A new node that still waits for the others reports 0.
 pub fn has_leader(all: &Snapshot, to: &mut Series<'_>) {
     let waits = all.config.cluster.is_some() && all.stage.phase() == Phase::Starting;
     all.cluster
