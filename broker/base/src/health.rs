@@ -97,7 +97,7 @@ impl NodeHealth {
         }
     }
 
-    /// This node has these symptoms from now on. Returns the earlier ones.
+    /// Replaces the symptoms of this node. Returns the earlier ones.
     pub fn set_own(&self, symptoms: Vec<Symptom>) -> Vec<Symptom> {
         self.own.replace(symptoms)
     }
@@ -107,7 +107,7 @@ impl NodeHealth {
         self.own.borrow().clone()
     }
 
-    /// Another node has these symptoms. They end when it stops repeating them.
+    /// Notes the symptoms that another node has reported. They expire when it stops repeating them.
     pub fn hear(&self, node: NodeId, mut symptoms: Vec<Symptom>) {
         symptoms.truncate(MAX_SYMPTOMS);
         let mut others = self.others.borrow_mut();
@@ -117,7 +117,7 @@ impl NodeHealth {
         }
     }
 
-    /// This node and those that it has heard, in their order, each with its symptoms.
+    /// The symptoms of this node, and of the nodes that it has recently heard from.
     pub fn all(&self) -> BTreeMap<NodeId, Vec<Symptom>> {
         let others = self.others.borrow();
         let others = others.iter().filter(|(_, (at, _))| self.is_fresh(*at));
@@ -126,7 +126,7 @@ impl NodeHealth {
         all.collect_cold()
     }
 
-    /// Whether another node says how it is. One of an earlier release does not.
+    /// Whether another node reports its health. A node of an earlier release does not.
     pub fn is_reporting(&self, node: NodeId) -> bool {
         self.others.borrow().get(&node).is_some_and(|(at, _)| self.is_fresh(*at))
     }

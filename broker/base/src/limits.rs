@@ -32,7 +32,7 @@ pub const MAX_NAMED_LISTENERS: usize = 16;
 /// their addresses.
 pub const LISTENERS_STORED_WITHIN: Duration = Duration::from_secs(15);
 
-/// Handshakes at the same time, on a node that has all the connections that it may have.
+/// The most handshakes at a time, when a node has reached its limit of connections.
 pub const MAX_HANDSHAKES: usize = 1_024;
 
 /// Handshakes may also use up to this many descriptors that are reserved for connections but unused, for
@@ -72,7 +72,7 @@ pub const HANDSHAKE_WORKERS: usize = 4;
 /// How often the files with certificates and other secrets are read again.
 pub const SECRETS_READ_EVERY: Duration = Duration::from_secs(10);
 
-/// How often the keys of an issuer are fetched again from its URL. After an error it is
+/// How often the keys of an issuer are fetched again from its URL. After an error, the interval is
 /// [`SECRETS_READ_EVERY`].
 pub const KEYS_FETCHED_EVERY: Duration = Duration::from_secs(300);
 
@@ -94,13 +94,14 @@ pub const FAILED_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 /// After this many failed authentications of an address, each further one waits a second longer.
 pub const QUICK_FAILURES: u64 = 5;
 
-/// The longest of these pauses. After five seconds, clients would report a time-out and not the failure.
+/// The longest pause after a failed authentication. After five seconds, clients would report a time-out and
+/// not the failure.
 pub const MAX_LOGIN_PAUSE: Duration = Duration::from_secs(4);
 
 /// One machine may try one password of one user in this time.
 pub const GUESS_EVERY: Duration = Duration::from_millis(500);
 
-/// A machine may try this many passwords ahead of that rate.
+/// A machine may try this many passwords in a burst, before `GUESS_EVERY` applies.
 pub const QUICK_GUESSES: u32 = 10;
 
 /// The most pairs of a machine and a user whose wrong passwords are counted.
@@ -123,20 +124,20 @@ pub const MAX_ACCESS_BYTES: usize = 4 << 20;
 /// [`MAX_ACCESS_BYTES`], because they are in the same snapshot.
 pub const MAX_GROUP_ENTRY_BYTES: usize = MAX_ACCESS_BYTES / 2;
 
-/// The most queues of one group. A change of a group is one packet, which has them twice.
+/// The most queues of one group. A change of a group must fit into one packet, which lists the queues twice.
 pub const MAX_QUEUES_OF_GROUP: usize = 1_000;
 
 /// If the queues of a core have more records in memory, their windows shrink. That is about 64 MiB.
 pub const MAX_OPEN_RECORDS: usize = 400_000;
 
-/// The window of a queue while its core is above that limit, and the most records that the queue may delay
-/// then.
+/// The window of a queue while its core is above `MAX_OPEN_RECORDS`, and the most records that the queue may
+/// delay then.
 pub const LEAST_WINDOW: usize = 100;
 
 /// The most records that wait for their due time on one core. Each takes about 30 bytes.
 pub const MAX_SCHEDULED_RECORDS: usize = 1_000_000;
 
-/// What the broker may add to a scheduled record.
+/// The most bytes that the broker adds to a scheduled record.
 pub const SCHEDULE_MARK_BYTES: usize = 1 << 10;
 
 /// The most bytes of one user, ACL or quota.
@@ -181,7 +182,7 @@ pub const MAX_CHECK_STEPS: usize = 16_384;
 /// decompression. That takes as long as [`MAX_CHECK_STEPS`].
 pub const SHARD_CHECK_BYTES: (usize, usize) = (64 << 10, 128 << 10);
 
-/// The most bytes that a shard decompresses in one turn. A few bytes of a client can stand for many.
+/// The most bytes that a shard decompresses in one turn. A few compressed bytes can expand to many.
 pub const TURN_CHECK_BYTES: usize = 1 << 20;
 
 /// Checks of larger batches start in the queue for long checks.
@@ -220,7 +221,7 @@ pub const WHOLE_JOB_BATCH_BYTES: usize = 4 << 10;
 /// The delayed records of a queue in one partition.
 pub const MAX_DELAYED_RECORDS: usize = 100_000;
 
-/// A queue with locks or delays looks at the clock at least this often, because the wall clock may jump.
+/// A queue with locks or delays reads the clock at least this often, because the wall clock may jump.
 pub const QUEUE_TICK_WITHIN_MS: u64 = 10_000;
 
 /// A queue looks at most this often for records that have expired or are too many.
@@ -246,8 +247,7 @@ pub const MAILBOX_MESSAGES: usize = 1_024;
 /// Bytes of requests that one connection may have on their way to other cores.
 pub const FORWARD_BYTES: usize = 1 << 20;
 
-/// The largest batch of Kafka's clients that goes to another core together with others. A larger one is not
-/// copied for that.
+/// The largest batch of Kafka's clients that is copied, to go to another core together with other batches.
 pub const PASSED_BATCH_BYTES: usize = 128 << 10;
 
 /// Partitions of all topics together. One with a state log counts twice.
@@ -255,7 +255,7 @@ pub const MAX_PARTITIONS: usize = 100_000;
 
 /// Replicas of one partition.
 pub const MAX_REPLICAS: u32 = 5;
-/// The name of a rack or of a machine.
+/// The longest name of a rack or of a machine.
 pub const MAX_PLACE_BYTES: usize = 255;
 /// The most brokers that share a machine by `--share`.
 pub const MAX_SHARES: u16 = 64;
@@ -285,13 +285,13 @@ pub const MAX_WAITING_CHANGES: usize = 64;
 /// At the start, how long the broker waits for a port that is still in use.
 pub const PORT_FREE_WITHIN: Duration = Duration::from_secs(1);
 
-/// How often the broker tries that port.
+/// How often the broker retries a port that is still in use.
 pub const PORT_TRIED_EVERY: Duration = Duration::from_millis(10);
 
 /// At the stop, how long the broker waits until its replies are sent.
 pub const DRAIN_WITHIN: Duration = Duration::from_secs(2);
 
-/// How often a node shows the other nodes that it runs.
+/// How often a node sends a heartbeat to the other nodes.
 pub const PEER_BEAT_EVERY: Duration = Duration::from_millis(250);
 
 /// A connection to another node is closed when nothing was received for this long, or when a send takes
@@ -301,8 +301,9 @@ pub const PEER_SILENT_AFTER: Duration = Duration::from_secs(3);
 /// The time for connecting to another node, with the handshake.
 pub const PEER_CONNECT_WITHIN: Duration = Duration::from_secs(1);
 
-/// A node founds a cluster only after this many times [`PEER_BEAT_EVERY`] without a call from a member of
-/// one. That covers an attempt to connect that began before this node listened, and those at other addresses.
+/// A node founds a cluster only after this many times [`PEER_BEAT_EVERY`] in which no member of an existing
+/// cluster has connected. That covers an attempt to connect that began before this node listened, and
+/// attempts at other addresses.
 pub const ROUNDS_BEFORE_FOUNDING: u32 = 8;
 const _: () = assert!(
     ROUNDS_BEFORE_FOUNDING as u128 * PEER_BEAT_EVERY.as_millis() >= 2 * PEER_CONNECT_WITHIN.as_millis()
@@ -328,7 +329,7 @@ pub const FOLDER_HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
 /// After this many missed heartbeats, another broker may take over the data directory.
 pub const FOLDER_HEARTBEATS_MISSED: u32 = 5;
 
-/// How often a node that waits for others says so.
+/// How often a node logs that it waits for other nodes.
 pub const SAY_WAITING_EVERY: Duration = Duration::from_secs(10);
 
 /// How long a change of the cluster's metadata may take. After that, its outcome is unknown.
@@ -341,7 +342,7 @@ pub const QUORUM_TICK: Duration = Duration::from_millis(100);
 pub const MAX_MOVES: usize = 1_000;
 /// No further move to a node begins while this many bytes are being moved to it.
 pub const MOVING_BYTES: u64 = 10 << 30;
-/// The plans for a cluster with more partitions are made beside the core.
+/// With more partitions than this, plans are computed on another thread, and not on the core.
 pub const PLANNED_ON_CORE: usize = 1_000;
 /// How long a node has to answer a request about its disk, its mirrors or the object store.
 pub const NODE_REQUEST_WITHIN: Duration = Duration::from_secs(3);
@@ -354,7 +355,7 @@ pub const USAGE_KNOWN_FOR: Duration = Duration::from_secs(5);
 pub const LOAD_SAMPLED_EVERY: Duration = Duration::from_secs(10);
 /// The load is a mean over at most this time.
 pub const LOAD_MEAN_OVER: Duration = Duration::from_secs(300);
-/// How often `balance.auto` looks at the cluster.
+/// How often `balance.auto` checks the balance of the cluster.
 pub const AUTO_BALANCE_EVERY: Duration = Duration::from_secs(600);
 /// For how long `balance.auto` leaves a partition where a balance has put it.
 pub const MOVED_STAYS_FOR: Duration = Duration::from_secs(3_600);
@@ -367,7 +368,7 @@ pub const MAX_MIRRORS: usize = 32;
 /// The changed keys of the cluster's settings that a core remembers. A reader that has missed more compares
 /// all its entries.
 pub const MAX_CHANGED_KEYS: usize = 256;
-/// The bytes of such a key that an error shows.
+/// The most bytes of a key of the cluster's settings that an error shows.
 pub const MAX_SHOWN_KEY_BYTES: usize = 300;
 
 /// How often a shard looks for logs to upload, and for partitions to restore.
@@ -383,7 +384,7 @@ pub const UPLOAD_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 pub const REMOTE_RETENTION_EVERY: Duration = Duration::from_secs(30);
 /// A compacted log is uploaded again when its copy in the object store exceeds twice its size by this much.
 pub const COMPACTED_COPY_BYTES: u64 = 16 << 20;
-/// A log with more bytes that are in no segment and no journal goes only into segments.
+/// A log whose backlog (bytes in no remote segment and no journal) exceeds this is uploaded only as segments.
 pub const MAX_JOURNALED_BYTES: u64 = 128 << 20;
 /// The longest time for which a restore point holds the commits of transactions back.
 pub const COMMITS_HELD_FOR: Duration = Duration::from_millis(500);
@@ -399,11 +400,11 @@ pub const MAX_MIRROR_NAME_BYTES: usize = 64;
 pub const MAX_MIRROR_PROBLEMS: usize = 20;
 /// How often a mirror looks for new topics, settings, ACLs and offsets of groups at its source.
 pub const MIRROR_LOOKS_EVERY: Duration = Duration::from_secs(5);
-/// How often a mirror looks at its source during a promotion, and after an error.
+/// How often a mirror polls its source during a promotion, and after an error.
 pub const MIRROR_RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How long a fetch of a mirror waits for records, and how often a shard looks which partitions it leads.
+/// How long a fetch of a mirror waits for records, and how often a shard checks which partitions it leads.
 pub const MIRROR_FETCH_WAIT: Duration = Duration::from_millis(500);
-/// The most bytes of such a fetch, and of one partition in it.
+/// The most bytes of a mirror's fetch, and of one partition in it.
 pub const MIRROR_FETCH_BYTES: (usize, usize) = (8 << 20, 2 << 20);
 /// A mirror asks for this many groups without a wait between them.
 pub const MIRRORED_GROUPS_AT_ONCE: usize = 100;
@@ -413,8 +414,8 @@ pub const MAX_SOURCE_REPLY_BYTES: usize = 128 << 20;
 pub const SOURCE_WITHIN: (Duration, Duration) = (Duration::from_secs(8), Duration::from_secs(30));
 /// A promotion waits until the source has had no new record for this long.
 pub const SOURCE_QUIET_FOR: Duration = Duration::from_secs(3);
-/// A new leader of the source needs a moment to learn its end. If it ends before the copy for longer than
-/// this, it has lost records.
+/// A mirror's source has lost records if its log is shorter than the copy for longer than this. A new leader
+/// of the source needs a moment to learn its log end.
 pub const SOURCE_SHORT_FOR: Duration = Duration::from_secs(30);
 /// The most offsets that a mirror fills at once, because the source has no records for them.
 pub const MAX_FILLED_OFFSETS: i64 = 1 << 44;
@@ -426,7 +427,7 @@ pub const FOLLOWER_CHECKED_EVERY: Duration = Duration::from_secs(1);
 /// A node that stops waits this long after its fence and its resignation, so that all nodes learn of it.
 pub const HEARD_WITHIN: Duration = Duration::from_millis(10);
 
-/// Within this time after a refusal, a producer has the answer, and begins again with the refused batch.
+/// Within this time after a refusal, a producer has received it, and sends the refused batch again.
 pub const SENT_AGAIN_WITHIN: Duration = Duration::from_secs(3);
 
 /// A node that stops waits at most this long for the commit of its batches. All new batches wait meanwhile,
@@ -489,7 +490,7 @@ pub const FENCED_AFTER: Duration = Duration::from_millis(1_500);
 /// leader of the quorum. It reports that only after the election time-out.
 pub const LEADER_HEARD_WITHIN: Duration = Duration::from_secs(1);
 
-/// A leader that may have been replaced sends its readers away for this long. They ask the other nodes for a
+/// A leader that may have been replaced refuses its readers for this long. They ask the other nodes for a
 /// newer leader.
 pub const READ_ELSEWHERE_FOR: Duration = Duration::from_secs(3);
 
@@ -523,15 +524,15 @@ pub const CATCH_UP_BYTES: usize = 1 << 20;
 /// The window of `CATCH_UP_BYTES` grows by this much for each millisecond of the round trip, so that a
 /// distant node gets 100 MB a second.
 pub const CATCH_UP_BYTES_PER_MS: usize = 100 << 10;
-/// The most packets in that window. Each report is compared with all of them.
+/// The most packets in the window of `CATCH_UP_BYTES`. Each report is compared with all of them.
 pub const CATCH_UP_PACKETS: usize = 256;
-/// A packet leaves the window after this time, also without a report.
+/// A packet leaves the catch-up window after this time, even if the follower has not reported it.
 pub const CATCH_UP_REPORTED_WITHIN: Duration = Duration::from_secs(1);
 
 /// How long a request for the end of a log waits for a new leader.
 pub const END_KNOWN_WITHIN: Duration = Duration::from_secs(3);
 
-/// The followers of a new leader of an idle partition get this time to attach for each replica of its shard.
+/// The time that followers get to attach to the new leader of an idle partition, per replica of the shard.
 pub const ATTACHED_EACH_WITHIN: Duration = Duration::from_micros(300);
 
 /// For how long acknowledgements wait for one follower alone, by default. A leader needs a commit of the
@@ -572,8 +573,8 @@ pub const SHARED_PARTITIONS: usize = 64;
 /// The orders of a share session that wait for its workers on one core.
 pub const SESSION_ORDERS: usize = 16;
 
-/// What all members of a group want, in bytes, if they assign its partitions among themselves. One of them
-/// gets it in one reply, and the log has it in one record.
+/// The most bytes of the subscriptions of all members of a group that assigns its partitions itself. One
+/// member gets them in one reply, and the log has them in one record.
 pub const MAX_WISHES_BYTES: usize = 4 << 20;
 
 /// The memory of a regular expression for the names of topics, after it is compiled.
@@ -616,25 +617,25 @@ pub const METADATA_LATE_AFTER: Duration = Duration::from_secs(2);
 pub const TAKES_PART_AFTER: Duration = Duration::from_millis(500);
 /// A node that was sick gets its partitions back when it has been healthy for this long.
 pub const LEADS_AGAIN_AFTER: Duration = Duration::from_secs(10);
-/// An illness within this time after the last one is a relapse, which doubles both waits.
+/// If a node is sick again within this time, that is a relapse: it doubles the two waits above.
 pub const RELAPSE_WITHIN: Duration = Duration::from_secs(30 * 60);
-/// The waits are doubled at most this many times: to half a minute, and to ten minutes.
+/// Relapses double the two waits at most this many times: to half a minute, and to ten minutes.
 pub const MAX_RELAPSES: u32 = 6;
-/// A leader that is left alone hands over after this time, if an eligible follower is stuck.
+/// A leader that is left alone in the ISR hands over after this time, if an eligible follower is stuck.
 pub const ALONE_FOR: Duration = Duration::from_millis(300);
 /// A follower that lacks records is stuck when it has stored nothing of a shard for this long.
 pub const STUCK_AFTER: Duration = Duration::from_secs(2);
-/// A leader that is left alone hands over after this time, if that follower is too slow or does not attach.
+/// A leader that is left alone hands over after this time, if an eligible follower is slow or unattached.
 pub const LONG_ALONE_FOR: Duration = Duration::from_secs(10);
-/// Both times grow by this for each replica of the shard, because all of them share one session.
+/// `STUCK_AFTER` and `LONG_ALONE_FOR` grow by this for each replica of the shard: all share one session.
 pub const FED_EACH_WITHIN: Duration = Duration::from_micros(100);
 /// A node that was fenced has all its sessions again within this time.
 pub const BACK_WITHIN: Duration = PEER_SILENT_AFTER;
-/// The size of the packet that tests the way to a follower.
+/// The size of the probe packet that tests the network path to a follower.
 pub const PROBE_BYTES: usize = FEED_BYTES;
-/// The time limit for that packet and its answer.
+/// The time limit for a probe packet and its answer.
 pub const PROBED_WITHIN: Duration = Duration::from_secs(1);
-/// The pause between two such tests. A lost one ends its session after [`PEER_SILENT_AFTER`].
+/// The pause between two probe packets. A lost one ends its session after [`PEER_SILENT_AFTER`].
 pub const PROBE_EVERY: Duration = Duration::from_secs(5);
 /// The symptoms of another node end when it has not repeated them for this long.
 pub const SYMPTOMS_KEPT_FOR: Duration = Duration::from_millis(750);
@@ -699,7 +700,7 @@ const _: () = assert!(
 pub const REGISTRY_READ_WITHIN: Duration = Duration::from_secs(5);
 /// A record of the registry must be acknowledged within this time.
 pub const REGISTRY_APPEND_WITHIN: Duration = Duration::from_secs(10);
-/// A change is not decided again after this time.
+/// The registry does not retry a change after this time.
 pub const REGISTRY_CHANGE_WITHIN: Duration = Duration::from_secs(20);
 /// The most bytes of the body of a request: a schema of 1 MiB fits, with its quotes escaped.
 pub const MAX_REGISTRY_BODY_BYTES: usize = 4 << 20;
@@ -709,7 +710,7 @@ pub const MAX_REGISTRY_REPLIES_BYTES: usize = 128 << 20;
 pub const MAX_SUBJECTS_IN_A_CHECK: usize = 128;
 /// How long a user's permission for a schema is cached while records are decoded.
 pub const DECODING_ALLOWED_FOR: Duration = Duration::from_secs(1);
-/// The most pairs of a user and a schema for which that is remembered.
+/// The most pairs of a user and a schema whose permission is cached.
 pub const MAX_DECODING_PERMISSIONS: usize = 1_024;
 /// The most different schema ids in a batch for a topic that demands them.
 pub const MAX_SCHEMA_IDS_IN_A_BATCH: usize = 1_000;
@@ -726,7 +727,7 @@ pub const WAITING_SCHEMA_QUESTIONS: usize = 256;
 pub const CONSOLE_ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// How long all pages share the same cached figures.
 pub const CONSOLE_FIGURES_SHARED_FOR: Duration = Duration::from_secs(1);
-/// After this time a search shows what it has, and its next request goes on.
+/// After this time a search returns its matches so far, and its next request continues the search.
 pub const CONSOLE_SEARCH_STEP: Duration = Duration::from_millis(500);
 /// While producers write, the searches of a node read at most this many bytes of records in memory a second.
 pub const CONSOLE_SEARCH_BYTES_PER_SECOND: usize = 32 << 20;
@@ -746,9 +747,9 @@ pub const CONSOLE_CHANGES_WITHIN: Duration = Duration::from_secs(1);
 pub const MAX_CONSOLE_MOVES: usize = 100;
 /// The busiest clients of a node that are listed.
 pub const MAX_CONSOLE_CLIENTS: usize = 2_000;
-/// The longest time of a login with the form.
+/// The longest lifetime of a session that began with the login form.
 pub const CONSOLE_SESSION_FOR: Duration = Duration::from_hours(12);
-/// A further login of a user ends the oldest one.
+/// The most sessions of one user. A further login ends the oldest one.
 pub const MAX_CONSOLE_SESSIONS_OF_USER: usize = 32;
 /// How often a node takes a sample for the history while no page is open.
 pub const HISTORY_EVERY: Duration = Duration::from_secs(10);

@@ -36,7 +36,7 @@ impl Listener {
         Listener(1 + row)
     }
 
-    /// The listener's place in a table.
+    /// The listener's index in a table.
     #[inline]
     pub fn index(self) -> usize {
         self.0
@@ -64,9 +64,9 @@ pub struct Requests {
     pub name: String,
     /// How many have arrived.
     pub count: u64,
-    /// From their arrival to their replies.
+    /// The times from the arrival of a request to its reply.
     pub latencies: Latencies,
-    /// By the protocol's name for the error.
+    /// The number of failures, by the protocol's name for the error.
     pub errors: BTreeMap<String, u64>,
 }
 
@@ -95,11 +95,11 @@ impl AddAssign for Transferred {
 /// What a core counts for metrics while it serves clients.
 #[derive(Debug, Default)]
 pub struct Meters {
-    /// By listener and by the number of the kind.
+    /// The requests, by listener and by the number of their kind.
     requests: RefCell<[Vec<Option<Box<Requests>>>; Listener::COUNT]>,
-    /// By the id of the topic.
+    /// The traffic, by topic id.
     topics: RefCell<BTreeMap<u64, Traffic>>,
-    /// From an append until it is committed in memory, and on disk.
+    /// The latencies from an append to its commit in memory, and to its commit on disk.
     acks: RefCell<[Latencies; 2]>,
 }
 
@@ -115,23 +115,23 @@ impl Meters {
         change(all[number].get_or_insert_with(new));
     }
 
-    /// A request has arrived.
+    /// Counts a request that has arrived.
     pub fn requested<P>(&self, kind: impl RequestKind<P>) {
         self.of(kind, |requests| requests.count += 1);
     }
 
-    /// The reply to a request is in the outbox.
+    /// Records the latency of a request whose reply is in the outbox.
     #[inline]
     pub fn replied<P>(&self, kind: impl RequestKind<P>, after: Duration) {
         self.of(kind, |requests| requests.latencies.record(after));
     }
 
-    /// A request, or one partition in it, was refused.
+    /// Counts the refusal of a request, or of one partition in it.
     pub fn failed<P>(&self, kind: impl RequestKind<P>, error: impl Debug) {
         self.of(kind, |requests| *requests.errors.entry(format!("{error:?}")).or_default() += 1);
     }
 
-    /// This node has appended a batch as the leader.
+    /// Counts a batch that this node has appended as the leader.
     #[inline]
     pub fn appended(&self, topic: u64, records: u64, bytes: usize) {
         let mut topics = self.topics.borrow_mut();
@@ -140,13 +140,13 @@ impl Meters {
         traffic.appended_bytes += bytes as u64;
     }
 
-    /// Batches are sent to a client.
+    /// Counts batches that are sent to a client.
     #[inline]
     pub fn read(&self, topic: u64, bytes: usize) {
         self.topics.borrow_mut().entry(topic).or_default().read_bytes += bytes as u64;
     }
 
-    /// A batch is committed at its ack level.
+    /// Records the latency of a batch that is committed at its ack level.
     #[inline]
     pub fn acked(&self, ack: Ack, after: Duration) {
         self.acks.borrow_mut()[usize::from(ack == Ack::Disk)].record(after);
@@ -167,7 +167,7 @@ impl Meters {
         self.topics.borrow().clone()
     }
 
-    /// A topic was deleted.
+    /// Removes the counters of a deleted topic.
     pub fn forget(&self, topic: u64) {
         self.topics.borrow_mut().remove(&topic);
     }

@@ -1,11 +1,11 @@
-//! A set of things that one task has to look at.
+//! A set of items that one task has to process.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use ringlog_reactor::Notify;
 
-/// A set of things that one task has to look at. What is added twice before that counts once.
+/// A set of items that one task has to process. An item that is added twice before that is processed once.
 pub struct Pending<T> {
     items: RefCell<BTreeSet<T>>,
     arrived: Notify,

@@ -1,4 +1,4 @@
-//! The addresses on which a node listens for clients, and those that it names to them.
+//! The addresses on which a node listens for clients, and those that it advertises to them.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 
@@ -55,7 +55,7 @@ impl KafkaConfig {
 pub struct AdminConfig {
     /// The address to listen on. Port 0 chooses a free port.
     pub listen: SocketAddr,
-    /// The host names under which it shows metrics, besides IP addresses and `localhost`.
+    /// The host names that requests for metrics may use, besides IP addresses and `localhost`.
     pub names: Vec<String>,
 }
 
@@ -100,7 +100,8 @@ pub fn parse_optional_listen(text: &str) -> Result<OptionalListen, ConfigError> 
 /// Parses an address to listen on: an IP address or a host name, a colon, and a port. If a name has several
 /// addresses, the first IPv4 address is used, because clients use IPv4 for the default broker address.
 ///
-/// # Errors [`ConfigError::Listen`] if the text has another form or the name has no address.
+/// # Errors
+/// [`ConfigError::Listen`] if the text has another form or the name has no address.
 pub fn parse_listen(text: &str) -> Result<SocketAddr, ConfigError> {
     let bad = |why: String| ConfigError::Listen { text: text.to_string(), why };
     let addresses: Vec<_> = text.trim().to_socket_addrs().map_err(|error| bad(error.to_string()))?.collect();

@@ -64,7 +64,7 @@ impl ClusterConfig {
     /// list, if it is not set.
     ///
     /// # Errors
-    /// [`ConfigError::Cluster`] when they do not fit together.
+    /// [`ConfigError::Cluster`] when the settings contradict each other.
     pub fn new(
         nodes: Vec<NodeAddress>,
         node: Option<u32>,

@@ -42,10 +42,10 @@ pub enum ConfigError {
     /// The settings for TLS and authentication do not fit together, or one of their files cannot be used.
     #[error("{0}")]
     Security(String),
-    /// The settings of a listener do not fit together, or to those of another one.
+    /// The settings of a listener conflict with each other, or with those of another listener.
     #[error("{0}")]
     Listener(String),
-    /// Clients of Kafka connect to the address that the broker names, so it must know one.
+    /// Kafka's clients connect to the advertised address, and the broker knows none that they can reach.
     #[error(
         "Kafka's clients cannot connect to {0}; name an address that they can reach with --kafka-advertise HOST:PORT"
     )]
@@ -63,7 +63,7 @@ pub enum ConfigError {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// Why the file cannot be read.
         source: std::io::Error,
     },
     /// An environment variable has an invalid name or value.

@@ -102,7 +102,8 @@ impl<'de> Deserialize<'de> for FileConfig {
 
 /// Reads a configuration file.
 ///
-/// # Errors If the file cannot be read, is not TOML, or has an unknown key or value. The error names it.
+/// # Errors
+/// If the file cannot be read, is not TOML, or has an unknown key or value. The error names it.
 pub fn load_file(path: &Path) -> Result<FileConfig, ConfigError> {
     let (file, unknown) = load_known_settings(path)?;
     Unknown::refuse(unknown.into_iter().map(|key| Unknown::key(path, key)).collect()).map(|()| file)
@@ -110,7 +111,8 @@ pub fn load_file(path: &Path) -> Result<FileConfig, ConfigError> {
 
 /// As [`load_file`], but returns the unknown keys: they may be those of a later version.
 ///
-/// # Errors As [`load_file`].
+/// # Errors
+/// As [`load_file`].
 pub fn load_known_settings(path: &Path) -> Result<(FileConfig, Vec<String>), ConfigError> {
     FileConfig::of(read_table(path)?).map_err(|message| in_file(path, message))
 }

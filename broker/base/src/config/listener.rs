@@ -1,4 +1,4 @@
-//! One listener with all its settings: where it listens, the address that it names, and how clients get in.
+//! One listener with all its settings: its address, its advertised address, TLS and authentication.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -41,16 +41,16 @@ pub struct ListenerConfig {
     pub requires_sasl: bool,
     /// The mechanisms that the listener has.
     pub mechanisms: Vec<Mechanism>,
-    /// The listener's network is trusted with passwords and tokens.
+    /// The network is trusted, so passwords and tokens may be sent without TLS.
     pub is_insecure: bool,
-    /// The proxies, which name their clients.
+    /// The addresses of proxies, which send their client's address with the PROXY protocol.
     pub proxy_from: Vec<Host>,
-    /// A client at a loopback address is a program of this machine.
+    /// Whether a client at a loopback address counts as a program of this machine.
     pub trusts_loopback: bool,
 }
 
 impl Default for ListenerConfig {
-    /// A listener that lets no client in.
+    /// A listener that accepts no client.
     fn default() -> ListenerConfig {
         ListenerConfig {
             protocol: NATIVE,
@@ -71,7 +71,7 @@ impl Default for ListenerConfig {
 }
 
 impl ListenerConfig {
-    /// A further listener of the same protocol.
+    /// A further listener of the same protocol, with the settings of `named` in place of these.
     pub(super) fn with(self, named: &NamedListener) -> ListenerConfig {
         let own = named.tls_cert.clone().map(|file| (file.clone(), named.tls_key.clone().unwrap_or(file)));
         let authentication = named.authentication.unwrap_or(self.authentication);
@@ -99,8 +99,8 @@ impl ListenerConfig {
         self.name.as_ref().map_or(self.protocol.to_owned(), |name| format!("{}.{name}", self.protocol))
     }
 
-    /// The address for its clients, if it listens on this port. One that listens on all addresses of its
-    /// machine has the host of `for_nodes`, which is the node's address for the other nodes of its cluster.
+    /// The address to advertise, if the listener has this port. A listener on all addresses of its machine
+    /// advertises the host of `for_nodes`, which is the node's address for the other nodes of its cluster.
     pub fn address_for_clients(&self, port: u16, for_nodes: Option<&NodeAddress>) -> Option<String> {
         let is_everywhere = |ip: IpAddr| ip.is_unspecified();
         let for_nodes = for_nodes.filter(|address| !address.ip().is_some_and(is_everywhere));

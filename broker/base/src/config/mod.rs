@@ -65,14 +65,13 @@ pub const DEFAULT_DATA_DIR: &str = "ringlog-data";
 pub const DEFAULT_LISTEN: &str = "127.0.0.1:7171";
 /// The default address for health checks and metrics.
 pub const DEFAULT_ADMIN_LISTEN: &str = "127.0.0.1:9644";
-/// The most open files the broker asks for: 20,000 connections, and a segment for each of the most
-/// partitions.
+/// The most open files the broker asks for: 20,000 connections, and one segment for each possible partition.
 pub const DEFAULT_OPEN_FILES: usize = 131_072;
 
 /// The settings of a node, as of version 0.2. [`NodeConfig`] has the later ones too.
 #[derive(Clone, Debug)]
 pub struct BrokerConfig {
-    /// The folder that holds metadata, journals and segments.
+    /// The directory with the metadata, journals and segments.
     pub data_dir: PathBuf,
     /// The address for all shards. Port 0 chooses a free port.
     pub listen: SocketAddr,
@@ -90,7 +89,7 @@ pub struct BrokerConfig {
     pub cluster: Option<ClusterConfig>,
     /// The address for clients in the metadata, if it is not the one to listen on.
     pub advertise: Option<String>,
-    /// Listen for Kafka's clients. `None`: do not.
+    /// How to listen for Kafka's clients. `None`: do not listen for them.
     pub kafka: Option<KafkaConfig>,
     /// If the port for Kafka's clients is not free, start without it.
     pub kafka_is_optional: bool,
@@ -123,7 +122,7 @@ impl Default for BrokerConfig {
             listen: DEFAULT_LISTEN.parse().expect("the default address is one"),
             cores: Cores::All,
             wait: WaitPolicy::Block,
-            // A slower broker must be a choice, so there is no fall-back.
+            // There is no fallback to epoll: it is slower, so the user must choose it.
             io: Backend::from_environment().unwrap_or(Backend::Uring),
             storage: StorageSizes::default(),
             open_files: DEFAULT_OPEN_FILES,

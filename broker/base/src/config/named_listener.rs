@@ -17,15 +17,15 @@ use super::trust::parse_proxy;
 const KEYS: &str = "name, protocol, listen, advertise, tls, tls-cert, tls-key, tls-client-cert, authentication, \
                     require-sasl, sasl-mechanisms, proxy-from, insecure";
 const EXAMPLE: &str = "name=outside,protocol=kafka,listen=0.0.0.0:19092,advertise=a.example.com:19092";
-/// A name is in the metadata of the cluster, and in log lines.
+/// The longest name of a listener. The name appears in the metadata of the cluster, and in log lines.
 const NAME_BYTES: usize = 32;
 
-/// A further listener, as `--listener` describes it. `parse` makes one. What it leaves out is as on the first
-/// port of its protocol.
+/// A further listener, as `--listener` describes it. `parse` makes one. Omitted settings are those of the
+/// first listener of its protocol.
 #[derive(Clone, Debug)]
 pub struct NamedListener {
     pub(super) name: String,
-    /// `None`: Ringlog's own.
+    /// The listener's protocol. `None`: Ringlog's own.
     pub(super) protocol: Option<&'static Protocol>,
     pub(super) listen: SocketAddr,
     pub(super) advertise: Option<String>,

@@ -26,8 +26,8 @@ use super::storage::StorageSizes;
 use super::trust::TrustConfig;
 use crate::limits::MAX_NAMED_LISTENERS;
 
-/// All settings of a node. Programs build a [`BrokerConfig`] field by field, so that cannot grow; later
-/// settings are here. `NodeConfig::from` makes one with their defaults.
+/// All settings of a node. Programs build a [`BrokerConfig`] field by field, so it cannot get new fields;
+/// later settings are here. `NodeConfig::from` gives them their defaults.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct NodeConfig {
@@ -35,7 +35,7 @@ pub struct NodeConfig {
     pub broker: BrokerConfig,
     /// Listeners besides the first one of each protocol.
     pub listeners: Vec<NamedListener>,
-    /// What counts as the proof of who a client is.
+    /// Further settings for how a client proves its identity.
     pub trust: TrustConfig,
     /// As [`KafkaConfig::new_topics`](super::KafkaConfig::new_topics), also for a node whose listeners for
     /// Kafka's clients all have names.
@@ -43,14 +43,14 @@ pub struct NodeConfig {
     /// The bytes of log memory of all shards together. `None`: up to a quarter of the machine's memory,
     /// unless [`StorageSizes::tail_bytes`] was changed.
     pub memory: Option<u64>,
-    /// The start has chosen the log memory, so most of it is taken only when readers lag.
+    /// The log memory was sized automatically, so most of it is taken only when readers lag.
     #[doc(hidden)]
     pub has_spare_memory: bool,
     /// For how long acknowledgements wait for one follower alone. `None`: 20 ms.
     pub replica_stall: Option<Duration>,
-    /// Nodes in one rack, zone or site can fail together. Empty: unknown.
+    /// The node's rack, zone or site. Nodes in the same one can fail together. Empty: unknown.
     pub rack: String,
-    /// Nodes on one machine can fail together too.
+    /// The node's machine. Nodes on the same one can fail together too.
     pub machine: String,
     /// The directory with the files of properties for mirrors. `None`: `/etc/ringlog/mirrors`.
     pub mirror_dir: Option<PathBuf>,
@@ -143,7 +143,7 @@ impl NodeConfig {
         all
     }
 
-    /// How clients of the admin port get in: as on the port of `--listen`, and never around the ACLs.
+    /// TLS and authentication of the admin port: as on the port of `--listen`, and the ACLs always apply.
     pub fn admin_listener(&self) -> ListenerConfig {
         let mut listener =
             ListenerConfig { protocol: ADMIN_PORT, proxy_from: Vec::new(), ..self.first_listener(None) };
@@ -171,12 +171,12 @@ impl NodeConfig {
         [AMQP, MQTT, STOMP].iter().any(|protocol| self.listens_for(protocol))
     }
 
-    /// Whether a listener has authentication. ACLs then hold on all of them.
+    /// Whether any listener has authentication. ACLs then apply on all listeners.
     pub fn has_authentication(&self) -> bool {
         self.all_listeners().iter().any(|listener| listener.authentication != Mode::Off)
     }
 
-    /// What tokens must say.
+    /// The claims that a token must have.
     pub fn expected_claims(&self) -> Expected {
         let (security, trust) = (self.broker.security.clone(), self.trust.clone());
         Expected {
@@ -283,7 +283,7 @@ impl NodeConfig {
             .map(|(.., words)| words.into())
     }
 
-    /// The first listeners are not compared with each other: binding their ports has errors of its own.
+    /// Why a named listener conflicts with others. A conflict of two first listeners shows when they bind.
     fn conflict_of(&self, listener: &ListenerConfig, earlier: &[ListenerConfig]) -> Option<String> {
         listener.name.as_ref()?;
         if earlier.iter().any(|other| other.key() == listener.key()) {
@@ -305,7 +305,7 @@ impl NodeConfig {
     }
 }
 
-/// Whether two sockets cannot listen on these addresses. One on `[::]` also has the addresses of IPv4.
+/// Whether sockets on these two addresses would conflict. One on `[::]` also covers the IPv4 addresses.
 fn collide(one: SocketAddr, other: SocketAddr) -> bool {
     let covers = |wide: SocketAddr, narrow: SocketAddr| {
         wide.ip().is_unspecified() && (wide.is_ipv6() || narrow.is_ipv4())

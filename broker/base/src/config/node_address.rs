@@ -15,12 +15,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeAddress {
-    /// In lower case, because host names have no case. An IPv6 address has no brackets.
+    /// The host, in lower case because host names are case-insensitive. An IPv6 address has no brackets.
     host: String,
     port: u16,
 }
 
-/// The text is no address.
+/// The text is not a valid address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("want HOST:PORT, such as node-1.example.com:7172 or 10.0.0.1:7172")]
 pub struct NotAnAddress;
@@ -41,7 +41,7 @@ impl NodeAddress {
         self.port
     }
 
-    /// The IP address, if the host has no name.
+    /// The IP address, if the host is one and not a name.
     pub fn ip(&self) -> Option<IpAddr> {
         self.host.parse().ok()
     }

@@ -1,5 +1,5 @@
-//! The protocols for clients besides Ringlog's own. A row gives one the settings with its addresses, and its
-//! label in metrics. `node/protocols.rs` says how it is served.
+//! The protocols for clients besides Ringlog's own. A row defines the flags for a protocol's addresses, and
+//! its label in metrics. `node/protocols.rs` defines how the protocol is served.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ pub const DEFAULT_KAFKA_LISTEN: &str = "127.0.0.1:9092";
 pub struct Protocol {
     /// The protocol's name in labels.
     pub name: &'static str,
-    /// The protocol's name for people.
+    /// The protocol's human-readable name.
     pub title: &'static str,
     /// The flag with its address, which is also the key in the file.
     pub flag: &'static str,

@@ -24,7 +24,7 @@ pub enum RegistryMode {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RegistryConfig {
-    /// Off, unless an operator asks for it: another registry may own the topic already.
+    /// The mode is off by default, because another registry may own the topic already.
     pub mode: RegistryMode,
     /// A port of its own, besides `/registry` on the admin port.
     pub listen: Option<SocketAddr>,
@@ -33,7 +33,7 @@ pub struct RegistryConfig {
 }
 
 impl RegistryConfig {
-    /// A port switches the registry on, unless the mode says otherwise.
+    /// Checks the settings. A port enables the registry, unless the mode is `off`.
     pub(super) fn new(
         (mode, listen): (Option<RegistryMode>, Option<OptionalListen>),
         names: Vec<String>,

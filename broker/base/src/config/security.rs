@@ -148,7 +148,7 @@ impl SecurityConfig {
         self.kafka_tls.unwrap_or(self.tls())
     }
 
-    /// Certificates of clients.
+    /// Whether clients with TLS show a certificate.
     pub fn tls_client_cert(&self) -> Mode {
         self.tls_client_cert.unwrap_or(if self.tls_ca.is_some() { Mode::Optional } else { Mode::Off })
     }
@@ -168,7 +168,7 @@ impl SecurityConfig {
         self.oauth_jwks.is_some() || self.oauth_issuer.as_deref().is_some_and(is_url)
     }
 
-    /// [`oauth_jwks`](SecurityConfig::oauth_jwks), if it is a URL and no file.
+    /// [`oauth_jwks`](SecurityConfig::oauth_jwks), if it is a URL and not a file.
     pub fn oauth_jwks_url(&self) -> Option<&str> {
         self.oauth_jwks.as_ref()?.to_str().filter(|text| is_url(text))
     }

@@ -158,8 +158,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// For commands that only look at a broker's files. All brokers may share one configuration file, and get
-    /// their ids by a flag.
+    /// Fills in a node id, for commands that only read a broker's files. A configuration file may lack the
+    /// id: all brokers may share the file, and get their ids by a flag.
     #[must_use]
     pub fn of_any_node(self) -> Settings {
         Settings { node: self.node.or(self.cluster.as_ref().map(|_| 1)), ..self }

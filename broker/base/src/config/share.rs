@@ -5,13 +5,13 @@ use std::str::FromStr;
 
 use crate::limits::MAX_SHARES;
 
-/// The default ports of two such brokers differ by this, so that each has room for further listeners.
+/// The default ports of neighbouring shares differ by this, so that each has room for further listeners.
 const PORT_STEP: u16 = 10;
 
 /// One of several equal parts of a machine, such as `2/4`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// From 1.
+    /// Which of the parts this is, counted from 1.
     number: u16,
     parts: u16,
 }

@@ -133,9 +133,9 @@ impl Settings {
     }
 }
 
-/// The values of a key. `cores = [2]` must not mean two cores, and `data = []` not the default directory.
+/// The values of a key, as texts. `cores = [2]` and `data = []` are refused: they would be misread.
 fn texts_of(flag: &Arg, value: &Value) -> Result<Vec<String>, String> {
-    // Earlier versions took an array with one value for each of these.
+    // Earlier versions accepted an array with one value for each security setting.
     let is_for_security = || {
         SecurityConfig::augment_args(Command::new(""))
             .get_arguments()
@@ -150,7 +150,7 @@ fn texts_of(flag: &Arg, value: &Value) -> Result<Vec<String>, String> {
     }
 }
 
-/// A value of the file as that of a flag. A number would be a valid name of a host or a directory.
+/// Converts a value of the file to that of a flag. A host or a directory must be a string, not a number.
 fn text_of(flag: &Arg, value: &Value) -> Result<String, String> {
     let form = flag.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
     match value {
@@ -202,12 +202,12 @@ pub(super) fn in_file(path: &Path, message: String) -> ConfigError {
     ConfigError::File { path: path.to_path_buf(), message }
 }
 
-/// A key or a variable that is no setting of this version.
+/// A key or a variable that this version does not know.
 #[derive(Debug)]
 pub struct Unknown {
     /// The key or the variable.
     pub name: String,
-    /// The error for a start that does not ignore it.
+    /// The error to report, unless the start ignores unknown settings.
     pub error: ConfigError,
 }
 
@@ -221,7 +221,7 @@ impl Unknown {
     /// Refuses these settings.
     ///
     /// # Errors
-    /// If there is one. The error names them all.
+    /// If `all` is not empty. The error names them all.
     pub fn refuse(all: Vec<Unknown>) -> Result<(), ConfigError> {
         let mut all = all.into_iter();
         let Some(Unknown { mut error, .. }) = all.next() else { return Ok(()) };

@@ -9,7 +9,7 @@ use super::error::ConfigError;
 use super::settings::Settings;
 use super::sources::{Unknown, advice, flag_of, flags, similar_key};
 
-/// Begins the variable of each setting. Variables that begin with `RINGLOG_` alone are those of the client
+/// The prefix of each setting's variable. Variables that begin with `RINGLOG_` alone are those of the client
 /// commands, and those that Kubernetes sets for a service named `ringlog`.
 const PREFIX: &str = "RINGLOG_SERVE_";
 
@@ -24,7 +24,7 @@ pub fn default_data_dir() -> &'static OsStr {
     NAMED.as_deref().map(cleaned).filter(|path| !path.is_empty()).unwrap_or(DEFAULT_DATA_DIR.as_ref())
 }
 
-/// Whether a variable of the environment has a setting.
+/// Whether any environment variable contains a setting.
 pub fn has_variables() -> bool {
     std::env::vars_os().any(|(name, value)| key_of(&name, &value).is_some())
 }
@@ -61,7 +61,7 @@ fn key_of(name: &OsStr, value: &OsStr) -> Option<String> {
 }
 
 impl Settings {
-    /// Adds what an image sets. A variable of a setting would win over the user's configuration file.
+    /// Adds a container image's defaults. A setting's own variable would override the configuration file.
     pub(super) fn add_defaults(&mut self, all: &BTreeMap<OsString, OsString>) -> Result<(), ConfigError> {
         const NAME: &str = "RINGLOG_DEFAULT_LISTEN";
         let Some(value) = all.get(OsStr::new(NAME)).filter(|value| !value.is_empty()) else { return Ok(()) };

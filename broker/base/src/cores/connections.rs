@@ -1,6 +1,6 @@
 //! How many connections the clients of a node have, on all cores and threads.
 //!
-//! Invariant: there are never more than the node has descriptors for.
+//! Invariant: there are never more connections than the node has descriptors for.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -38,7 +38,7 @@ impl Connections {
         self.count.try_update(Relaxed, Relaxed, |count| (count < self.most()).then_some(count + 1)).is_ok()
     }
 
-    /// A connection that [`Connections::add`] has counted is closed.
+    /// Stops counting a closed connection that [`Connections::add`] has counted.
     pub fn remove(&self) {
         assert!(self.count.fetch_sub(1, Relaxed) > 0, "only a counted connection is removed");
     }

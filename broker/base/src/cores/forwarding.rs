@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::connection_id::ConnectionId;
 use crate::security::caller::Caller;
 
-/// A message about such a client.
+/// A message about a client that uses partitions of another core.
 pub enum Message {
     /// A request from a client whose socket is on another core.
     Forward {

@@ -4,5 +4,5 @@
 use crate::net::stream::Stream;
 use crate::security::caller::Caller;
 
-/// Serves a connection that begins with the `Hello` of Ringlog's protocol. Each core offers one.
+/// Serves a connection that begins with the `Hello` of Ringlog's protocol. Each core has this service.
 pub struct InnerPort(pub Box<dyn Fn(Stream, Caller)>);

@@ -9,14 +9,14 @@ pub struct Declared {
     pub name: String,
     /// The type of an exchange, or the topic of a queue.
     pub kind: String,
-    /// The options that differ from the defaults, as text for people.
+    /// The options that differ from the defaults, as human-readable text.
     pub options: String,
 }
 
 pub struct Bound {
     pub exchange: String,
     pub key: String,
-    /// For people.
+    /// The arguments of the binding, as human-readable text.
     pub arguments: String,
     pub destination: String,
     /// The topic of the destination, if that is a queue.
@@ -47,7 +47,7 @@ pub struct Listing {
 /// Adds to a listing what a user may see.
 type Source = Box<dyn Fn(&Caller, &mut Listing)>;
 
-/// Each core offers one.
+/// The sources of a listing. Each core has one such list among its services.
 #[derive(Default)]
 pub struct Listings(RefCell<Vec<Source>>);
 

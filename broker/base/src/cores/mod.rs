@@ -45,7 +45,7 @@ pub const HOME_SHARD: u32 = 0;
 /// Takes the reply to a message that needs one.
 pub type ReplyTo<T> = oneshot::Sender<Result<T, CoreError>>;
 
-/// Runs work in a task of its own, and sends its result. The core that has asked may have ended by then.
+/// Runs work in a task of its own, and sends its result. The calling core may have ended by then.
 pub fn reply_later<T: Send + 'static>(done: oneshot::Sender<T>, work: impl Future<Output = T> + 'static) {
     spawn(async move { done.send(work.await) }).detach();
 }
@@ -118,19 +118,19 @@ pub enum CoreMessage {
         done: ReplyTo<()>,
     },
 
-    /// About a client that uses partitions of another core than its own.
+    /// A message about a client that uses partitions of another core than its own.
     Forwarding(forwarding::Message),
     /// Do some work.
     Work(Work),
     /// One step of a change to a topic.
     Topics { change: TopicChange, done: ReplyTo<()> },
-    /// Answer another node about a transaction, with Kafka's number of an error, or 0.
+    /// Handle another node's request about a transaction. The answer is Kafka's error code, or 0.
     TransactionRequest { request: TransactionRequest, done: oneshot::Sender<i16> },
     /// Handle a request of another node for the queues of this shard.
     QueueRequest { request: QueueRequest, done: oneshot::Sender<String> },
     /// Answer a request about the whole node; only for the controller's shard.
     NodeRequest { request: NodeRequest, done: oneshot::Sender<Vec<u8>> },
-    /// About the cluster of this node.
+    /// A message about the cluster of this node.
     OfCluster(ClusterMessage),
     /// Finish all commits, write a checkpoint, and stop.
     Stop { done: ReplyTo<()> },
@@ -157,8 +157,8 @@ pub enum ClusterMessage {
         /// Takes the decisions, in the same order.
         done: oneshot::Sender<Vec<Decision>>,
     },
-    /// This node hears no leader of the metadata quorum, or hears one again. `unseen_starts` counts the
-    /// starts of other nodes that it has met without contact.
+    /// This node has lost or regained contact with the leader of the metadata quorum. `unseen_starts` counts
+    /// the starts of other nodes that it has met while it had no contact.
     Contact { has_contact: bool, unseen_starts: u32 },
 }
 
@@ -169,7 +169,7 @@ pub enum ClusterChange {
     Install(Arc<Cluster>),
     /// The next commands.
     Apply(Arc<[Command]>),
-    /// This node has created its replicas of the topic with this id, after that had failed.
+    /// This node has now created its replicas of the topic with this id, after an earlier attempt had failed.
     Created(u64),
 }
 
@@ -195,7 +195,7 @@ pub struct Membership {
     pub first_nodes: Vec<NodeAddress>,
     /// The addresses of some members.
     pub members: Vec<NodeAddress>,
-    /// What this node says about itself to the others.
+    /// How this node introduces itself to the others.
     pub introduction: Introduction,
     /// The node's certificates.
     pub security: Arc<NodeSecurity>,
@@ -226,7 +226,7 @@ pub struct RecoveryPlan {
     pub access: Option<Arc<Access>>,
     /// The number of open files that each shard's storage may have.
     pub open_files: usize,
-    /// Lets one shard at a time create partition folders.
+    /// Lets one shard at a time create partition directories.
     pub folder_turn: FolderTurn,
 }
 
@@ -247,9 +247,9 @@ pub enum TopicChange {
     Remove(Arc<HostedTopic>),
     /// Create the further logs that the partitions of the shard lack.
     AddLogs(Arc<HostedTopic>),
-    /// The group with this name has other settings or queues, durably.
+    /// The settings or queues of the group with this name have changed durably.
     Group(Arc<str>, Arc<Group>),
-    /// A node that is alone has other settings, durably.
+    /// The settings of a node without a cluster have changed durably.
     Settings(Arc<Settings>),
 }
 
@@ -296,8 +296,8 @@ impl Cores {
         let _ = self.mailboxes[shard as usize].send(message).await;
     }
 
-    /// Moves a client to the core that serves it. This does not wait, so a handshake ends here, and the
-    /// client is not dropped for a newer one.
+    /// Moves a client to the core that serves it. This does not wait, so the client's handshake is over when
+    /// it returns, and a newer handshake cannot displace the client.
     pub fn pass_on(&self, core: u32, stream: Stream, serve: impl FnOnce(&Services, Stream) + Send + 'static) {
         let (cores, parts) = (self.clone(), stream.into_parts());
         let client = CoreMessage::Work(Box::new(move |services| serve(services, Stream::from_parts(parts))));
@@ -311,7 +311,8 @@ impl Cores {
 
     /// Takes part in the metadata quorum. Waits until the cluster has accepted this node.
     ///
-    /// # Errors If the cluster does not accept it.
+    /// # Errors
+    /// If the cluster does not accept it.
     #[boxed]
     pub async fn join_cluster(&self, join: JoinCluster) -> Result<(), CoreError> {
         let (done, answer) = oneshot::channel();
@@ -329,7 +330,7 @@ impl Cores {
     }
 
     /// Starts work on a core, which may be this one. The result comes later; there is none if the node is
-    /// stopping. The work goes on to its end, also if the result is not awaited any more.
+    /// stopping. The work runs to its end, even if the caller stops waiting for the result.
     pub async fn start<C: 'static, F: Future<Output: Send + 'static> + 'static>(
         &self,
         core: u32,
@@ -352,8 +353,9 @@ impl Cores {
 
     /// Sends a message to all shards and collects their replies, in the order of the shards.
     ///
-    /// # Errors The error of the first shard that failed, with its number. Permanent failures take precedence
-    /// over temporary ones.
+    /// # Errors
+    /// The error of the first shard that failed, with its number. Permanent failures take precedence over
+    /// temporary ones.
     pub async fn ask_all<T: Send + 'static>(
         &self,
         message: impl Fn(u32, ReplyTo<T>) -> CoreMessage,

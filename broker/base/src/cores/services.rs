@@ -1,6 +1,6 @@
 //! Work for other cores of the node.
 //!
-//! A core has one service of each type. Work for a core asks for a service by its type, so this folder need
+//! A core has one service of each type. Work for a core asks for a service by its type, so this module need
 //! not know the services.
 
 use std::any::Any;

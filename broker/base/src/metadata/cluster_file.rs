@@ -81,7 +81,8 @@ impl ClusterFile {
 
     /// Decodes a file.
     ///
-    /// # Errors [`MetadataError::NewerFormat`], [`MetadataError::Damaged`] or [`MetadataError::Settings`].
+    /// # Errors
+    /// [`MetadataError::NewerFormat`], [`MetadataError::Damaged`] or [`MetadataError::Settings`].
     pub fn decode(file: &[u8]) -> Result<ClusterFile, MetadataError> {
         let cluster: ClusterFile = CLUSTER_FILE.decode(file)?;
         cluster.topics.iter().try_for_each(Topic::check_settings)?;
@@ -92,7 +93,7 @@ impl ClusterFile {
         Ok(cluster)
     }
 
-    /// A queue ends with its topic. The file may still name it until the next change of a group.
+    /// Removes the queues of deleted topics. The file may name them until the next change of a group.
     pub fn remove_queues_of_deleted_topics(&mut self) {
         let topics: BTreeSet<u64> = self.topics.iter().map(|topic| topic.id).collect_cold();
         self.groups.values_mut().for_each(|group| group.queues.retain(|topic, _| topics.contains(topic)));
@@ -101,7 +102,8 @@ impl ClusterFile {
 
     /// Writes both copies durably.
     ///
-    /// # Errors If one cannot be written. Each copy then has its old or its new contents.
+    /// # Errors
+    /// If one cannot be written. Each copy then has its old or its new contents.
     #[boxed]
     pub async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         debug_assert!(self.topics.iter().all(|topic| topic.id < self.next_topic_id), "no id is used again");

@@ -3,11 +3,11 @@
 //! Invariants:
 //! - After a write, both copies are on stable storage, so either of them may be lost. The reader uses the
 //!   newer one.
-//! - A copy is replaced as a whole: write a new file, sync it, rename it, and sync the folder. So after a
+//! - A copy is replaced as a whole: write a new file, sync it, rename it, and sync the directory. So after a
 //!   crash a copy has its old or its new contents.
 //! - A write with [`Space::Reserved`] needs no free space, because each copy has a reserve file.
 //! - If neither copy can be used, nothing is guessed and nothing is overwritten. A copy that cannot be read
-//!   now may be whole.
+//!   now may be intact.
 //!
 //! Tested by `either_copy_of_either_file_may_be_lost_and_the_newer_one_is_used`,
 //! `a_first_start_that_ends_anywhere_can_be_done_again`,
@@ -28,7 +28,7 @@ use serde::de::DeserializeOwned;
 
 use crate::metadata::error::MetadataError;
 
-/// One kind of these files.
+/// One kind of file that is stored in two copies.
 #[derive(Debug)]
 pub struct CopiedFile {
     /// The names of the two copies in the data directory. The first one is written first.
@@ -40,7 +40,7 @@ pub struct CopiedFile {
 /// The space that a write may use on a full disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Space {
-    /// The reserve too. This is for changes that free space later.
+    /// Free space and the reserve. This is for changes that free space later.
     Reserved,
     /// Only free space.
     Free,
@@ -76,7 +76,8 @@ impl CopiedFile {
 
     /// Checks a file. Returns its format and its JSON.
     ///
-    /// # Errors [`MetadataError::NewerFormat`] or [`MetadataError::Damaged`].
+    /// # Errors
+    /// [`MetadataError::NewerFormat`] or [`MetadataError::Damaged`].
     pub fn open<'a>(&self, file: &'a [u8]) -> Result<(u32, &'a [u8]), MetadataError> {
         let damaged = |what: &str| self.damaged(what);
         let end = file.iter().take(128).position(|&b| b == b'\n').ok_or_else(|| damaged("no first line"))?;
@@ -101,7 +102,8 @@ impl CopiedFile {
 
     /// Checks a file, and decodes its JSON.
     ///
-    /// # Errors [`MetadataError::NewerFormat`] or [`MetadataError::Damaged`].
+    /// # Errors
+    /// [`MetadataError::NewerFormat`] or [`MetadataError::Damaged`].
     pub fn decode<T: DeserializeOwned>(&self, file: &[u8]) -> Result<T, MetadataError> {
         serde_json::from_slice(self.open(file)?.1).map_err(|error| self.damaged(error))
     }
@@ -113,13 +115,14 @@ impl CopiedFile {
 
     /// Whether at least one copy exists.
     ///
-    /// # Errors If the folder cannot be read.
+    /// # Errors
+    /// If the directory cannot be read.
     pub async fn exists(&self, data_dir: &Path) -> std::io::Result<bool> {
         let [first, second] = self.paths(data_dir);
         Ok(fs::exists(first).await? || fs::exists(second).await?)
     }
 
-    /// As [`CopiedFile::load`], for a file that a folder need not have, and that needs no further checks.
+    /// As [`CopiedFile::load`], for a file that may be missing, and that needs no further checks.
     pub async fn load_optional<T: DeserializeOwned>(
         &self,
         data_dir: &Path,
@@ -133,7 +136,8 @@ impl CopiedFile {
 
     /// Reads both copies. `revision` shows which one is newer.
     ///
-    /// # Errors If no copy can be read.
+    /// # Errors
+    /// If no copy can be read.
     pub async fn load<T>(
         &self,
         data_dir: &Path,
@@ -172,14 +176,16 @@ impl CopiedFile {
 
     /// Writes both copies durably. This works even on a full disk, so that topics can be deleted there.
     ///
-    /// # Errors If one cannot be written. Each copy then has its old or its new contents.
+    /// # Errors
+    /// If one cannot be written. Each copy then has its old or its new contents.
     pub async fn store(&self, data_dir: &Path, contents: &impl Serialize) -> Result<(), MetadataError> {
         self.store_in(Space::Reserved, data_dir, contents).await
     }
 
     /// Writes both copies durably.
     ///
-    /// # Errors If one cannot be written. Each copy then has its old or its new contents.
+    /// # Errors
+    /// If one cannot be written. Each copy then has its old or its new contents.
     pub async fn store_in(
         &self,
         space: Space,
@@ -199,8 +205,8 @@ impl CopiedFile {
     }
 }
 
-/// Renames a folder that has the name of a copy. A file cannot replace a folder, and the folder is not
-/// Ringlog's, so it is not removed.
+/// Renames a directory that has the name of a copy. A file cannot replace a directory, and the directory is
+/// not Ringlog's, so it is not removed.
 async fn move_folder_away(path: &Path) -> std::io::Result<()> {
     match fs::kind(path).await {
         Ok(Kind::Folder) => fs::rename(path, path.with_added_extension("not-a-file")).await,

@@ -17,7 +17,7 @@ use super::topic_config::SettingChange;
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 /// The setting that limits the deliveries of a record.
 pub const DELIVERIES: &str = "share.delivery.count.limit";
-/// The setting that limits the records that workers have.
+/// The setting that limits how many records the workers have locked.
 pub const WINDOW: &str = "share.partition.max.record.locks";
 /// The setting with the time to live of all records.
 pub const TTL: &str = "record.ttl.ms";
@@ -25,10 +25,10 @@ pub const TTL: &str = "record.ttl.ms";
 pub const TTL_HEADER: &str = "record.ttl.header";
 /// The setting that limits the records that wait.
 pub const MOST_WAITING: &str = "max.waiting.records";
-/// The setting with which only the first worker gets records.
+/// The setting that gives records only to the first worker.
 pub const SINGLE_ACTIVE: &str = "single.active.worker";
 
-/// With the largest window and the most delayed records, a snapshot of a queue still fits into a batch.
+/// The valid windows. With the largest, and the most delayed records, a queue's snapshot fits into a batch.
 const WINDOWS: RangeInclusive<usize> = 1..=10_000;
 
 /// The settings of a group's queues.
@@ -57,7 +57,7 @@ pub struct GroupConfig {
     pub most_waiting: Option<u64>,
     /// Only the worker that has joined a partition first gets its records.
     pub has_single_active: bool,
-    /// The rest is for Kafka's clients. Where a queue that they create begins.
+    /// Where a queue begins that a Kafka client creates. This and the next fields are for such clients.
     reset: Reset,
     /// How often a member sends a heartbeat.
     pub heartbeat_ms: u64,
@@ -72,7 +72,7 @@ enum Reset {
     #[default]
     Latest,
     Earliest,
-    /// At the records that have this age in milliseconds.
+    /// The queue begins at the records with this age in milliseconds.
     ByDuration(i64),
 }
 
@@ -81,7 +81,7 @@ struct Setting {
     default: &'static str,
     /// The valid values, for messages.
     expected: &'static str,
-    /// `None` if the value is not valid.
+    /// Stores a value in the configuration. Returns `None` if the value is not valid.
     set: fn(&str, &mut GroupConfig) -> Option<()>,
 }
 
@@ -195,14 +195,14 @@ const SETTINGS: [Setting; 15] = [
     },
 ];
 
-/// The feature level that a cluster needs for these settings, and one that needs it. `None`: that of queues.
+/// The feature level that these settings need, and a key that needs it. `None`: only the level of queues.
 pub fn needed_level(settings: &BTreeMap<String, String>) -> Option<(Level, &'static str)> {
     let found =
         [TTL, TTL_HEADER, MOST_WAITING, SINGLE_ACTIVE].into_iter().find(|key| settings.contains_key(*key));
     found.map(|key| (levels::GATEWAYS, key))
 }
 
-/// A limit, which -1 switches off. `None` if it is not valid.
+/// Parses a limit, where -1 means unlimited. Returns `None` if the value is not valid.
 fn unless_unlimited<T>(value: &str, parse: impl FnOnce() -> Option<T>) -> Option<Option<T>> {
     if value == "-1" { Some(None) } else { parse().map(Some) }
 }
@@ -251,7 +251,7 @@ impl GroupConfig {
         Ok(config)
     }
 
-    /// Whether records can die while they wait.
+    /// Whether waiting records can become dead, because of their age or the length of the queue.
     pub fn sheds(&self) -> bool {
         self.ttl_ms.is_some() || self.ttl_header.is_some() || self.most_waiting.is_some()
     }

@@ -14,7 +14,7 @@ use crate::metadata::remote_config::is_copied;
 use crate::metadata::topic::{NewTopic, Topic, owner};
 use crate::metadata::topic_config::partition_config;
 
-/// A further log is much shorter than a log of records, and space returns in whole segments.
+/// State and schedule logs have small segments: these logs are short, and space is freed in whole segments.
 const STATE_SEGMENT_BYTES: u64 = 4 << 20;
 const SCHEDULE_SEGMENT_BYTES: u64 = 16 << 20;
 
@@ -24,7 +24,7 @@ const SCHEDULE_SEGMENT_BYTES: u64 = 16 << 20;
 pub struct HostedTopic {
     /// The topic's id.
     pub id: u64,
-    /// The topic's name, which is also a part of the folder's name.
+    /// The topic's name, which is also a part of its directory's name.
     pub name: String,
     /// The partitions, as ranges of first number and count. The ranges are sorted and do not touch.
     pub partitions: Vec<(u32, u32)>,
@@ -76,7 +76,7 @@ impl HostedTopic {
 
     /// The logs that `shard` of `shards` owns, as the storage needs them.
     pub fn owned_by(&self, shard: u32, shards: u32) -> impl Iterator<Item = PartitionSpec> + '_ {
-        // Whatever was set for the logs of coordinators: with an age limit, offsets would be lost.
+        // The logs of coordinators ignore their stored settings: with an age limit, offsets would be lost.
         let has_state = is_internal(&self.name) && self.name != AUDIT_TOPIC;
         let own = has_state.then(|| NewTopic::internal(&self.name).config);
         let config = partition_config(own.as_ref().unwrap_or(&self.config));

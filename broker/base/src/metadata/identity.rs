@@ -34,7 +34,6 @@ pub struct OtherNode {
     pub history: History,
     /// The newest feature level that the node's software knows.
     pub newest: Level,
-    /// Where the node can be reached. `None`: it has not said that, because it is of the first release with
-    /// clusters.
+    /// The node's address. `None`: the node is of the first release with clusters, and has sent none.
     pub address: Option<String>,
 }

@@ -64,7 +64,8 @@ impl Metadata {
     /// Reads the files of a data directory. A directory without them, and without other files of Ringlog, is
     /// new.
     ///
-    /// # Errors If a file cannot be read, or the two files do not belong together.
+    /// # Errors
+    /// If a file cannot be read, or the two files do not belong together.
     #[boxed]
     pub async fn load(data_dir: &Path) -> Result<ReadMetadata, MetadataError> {
         if !NODE_FILE.exists(data_dir).await? {
@@ -173,7 +174,7 @@ impl Metadata {
         for topic in unknown {
             match topic_has_files(data_dir, &topic.name, topic.id).await? {
                 false => reached("topic hosted and never made"),
-                // The metadata log says whether the cluster has the topic.
+                // The metadata log decides whether the cluster has the topic.
                 true if topic.is_replicated => node.hosted.push(topic),
                 true => {
                     let name = topic.name;
@@ -263,7 +264,7 @@ mod tests {
         Metadata::load(Path::new(DATA)).await
     }
 
-    /// Changes the sample, writes it into a folder, and reads it back.
+    /// Changes the sample, writes it into a directory, and reads it back.
     fn read_back(change: impl Fn(&mut Metadata), has_records: bool) -> Result<Metadata, MetadataError> {
         Simulation::new(1).run(async {
             let mut metadata = sample();

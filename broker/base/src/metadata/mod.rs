@@ -1,4 +1,4 @@
-//! The metadata of the node and of the cluster's topics, and the files for it. This folder knows no sockets
+//! The metadata of the node and of the cluster's topics, and the files for it. This module knows no sockets
 //! and no shards.
 
 pub mod cluster_file;

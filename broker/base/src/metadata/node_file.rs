@@ -30,9 +30,9 @@ use crate::metadata::old_formats::{self, OldFile};
 use crate::metadata::random_id::RandomId;
 use crate::metadata::topic::{Topic, check_settings};
 
-/// `metadata` and its copy. Format 4 names the level of the cluster, and is written from level 2 on. Before
-/// that, the earlier release can still start the folder. Format 5 is written only with `resumed_by`, and
-/// format 6 only with state logs.
+/// `metadata` and its copy. Format 4 names the cluster's feature level, and is written from level 2 on.
+/// Before that, the earlier release can still use the data directory. Format 5 is written only with
+/// `resumed_by`, and format 6 only with state logs.
 pub const NODE_FILE: CopiedFile = CopiedFile { names: ["metadata", "metadata.copy"], format: 6 };
 
 /// The format without a feature level.
@@ -55,15 +55,15 @@ pub struct NodeFile {
     pub cluster: RandomId,
     /// The node's number in the cluster.
     pub node: u32,
-    /// A random id that is created with the folder. With a new disk the node is another voter, even if its
-    /// number is the same.
+    /// A random id that is created with the data directory. With a new disk the node is another voter, even
+    /// if its number is the same.
     pub data_id: RandomId,
     /// The data directory may have data of this feature level.
     #[serde(default = "first_level", skip_serializing_if = "is_first_level")]
     pub level: Level,
     /// The live journal generation; 0 before the first start.
     pub generation: u64,
-    /// The number of the last start, if it went on with the live generation because the disk was full.
+    /// The number of the last start, if it continued the live generation because the disk was full.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumed_by: Option<u64>,
     /// How many shards wrote that generation.
@@ -121,7 +121,8 @@ impl NodeFile {
 
     /// Decodes a file.
     ///
-    /// # Errors [`MetadataError::NewerFormat`], [`MetadataError::NewerLevel`], [`MetadataError::Damaged`] or
+    /// # Errors
+    /// [`MetadataError::NewerFormat`], [`MetadataError::NewerLevel`], [`MetadataError::Damaged`] or
     /// [`MetadataError::Settings`].
     pub fn decode(file: &[u8]) -> Result<ReadNode, MetadataError> {
         let (format, json) = NODE_FILE.open(file)?;
@@ -149,7 +150,8 @@ impl NodeFile {
 
     /// Writes both copies durably.
     ///
-    /// # Errors If one cannot be written. Each copy then has its old or its new contents.
+    /// # Errors
+    /// If one cannot be written. Each copy then has its old or its new contents.
     #[boxed]
     pub async fn store(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         let is_hosted = |left: &HostedTopic| {
@@ -164,7 +166,8 @@ impl NodeFile {
 
     /// Writes both copies durably, with the revision as it is.
     ///
-    /// # Errors If one cannot be written. Each copy then has its old or its new contents.
+    /// # Errors
+    /// If one cannot be written. Each copy then has its old or its new contents.
     #[boxed]
     pub async fn store_in(&self, space: Space, data_dir: &Path) -> Result<(), MetadataError> {
         let format = match self.resumed_by {

@@ -9,7 +9,7 @@ pub const FIRST: u32 = 1;
 /// The last of these formats.
 pub const LAST: u32 = 2;
 
-/// The contents of such a file.
+/// The contents of a file in format 1 or 2.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OldFile {

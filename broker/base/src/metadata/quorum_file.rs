@@ -2,8 +2,8 @@
 //! have it.
 //!
 //! Invariants:
-//! - The file is written before the node's file has the metadata log. So a folder belongs to a cluster before
-//!   it has any data of it.
+//! - The file is written before the node's file has the metadata log. So a data directory belongs to a
+//!   cluster before it has any data of that cluster.
 //! - A vote is on stable storage before it is sent.
 //!
 //! Tested by `what_a_voter_stores_it_reads` and `voters_agree_during_faults_and_elect_a_leader_after_them`.
@@ -55,8 +55,8 @@ pub struct QuorumFile {
     /// [`Ballot::lacks_log`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_log: bool,
-    /// `ringlog cluster recover` has made this folder a cluster of its own: its state, as hex digits. The
-    /// next start writes it into the metadata log, and removes it here.
+    /// The state, as hex digits, with which `ringlog cluster recover` has made this data directory a cluster
+    /// of its own. The next start writes it into the metadata log, and removes it here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     recovered: Option<String>,
 }
@@ -150,7 +150,7 @@ impl QuorumFile {
         Cluster::decode(&bytes.ok_or(DecodeError::Malformed)?).map(Some)
     }
 
-    /// The metadata log has that state now.
+    /// Removes the recovered state, once the metadata log has it.
     pub fn forget_recovered(&mut self) {
         self.recovered = None;
     }

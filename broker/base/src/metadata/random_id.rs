@@ -26,7 +26,7 @@ impl RandomId {
         self.0
     }
 
-    /// A part of the id that is short, and still unlikely to be another's.
+    /// A short part of the id, which is still unlikely to equal that of another id.
     pub fn first_32_bits(self) -> u32 {
         (self.0 >> 96) as u32
     }

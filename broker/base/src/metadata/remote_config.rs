@@ -10,7 +10,7 @@ use ringlog_storage::PartitionConfig;
 
 /// With `false`, the topic is not copied.
 pub const ENABLE: &str = "remote.storage.enable";
-/// The uploads have a pause.
+/// With `true`, the uploads are paused.
 pub const PAUSE: &str = "remote.log.copy.disable";
 /// Confirms that the copy may be given up.
 pub const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
@@ -43,13 +43,13 @@ pub fn earlier_ids(value: &str) -> impl Iterator<Item = u64> + '_ {
     value.split(',').filter_map(|id| id.parse().ok())
 }
 
-/// Whether a setting has this value, in any case of letters.
+/// Whether a setting has this value, ignoring case.
 pub fn says(settings: &Settings, key: &str, value: bool) -> bool {
     settings.get(key).is_some_and(|text| text.to_lowercase().parse() == Ok(value))
 }
 
-/// Whether a topic is copied if the cluster has a store. A restore point has the state of the coordinators
-/// itself. The sessions of MQTT name topics by their ids, which a restore changes.
+/// Whether a topic is copied if the cluster has a store. The logs of coordinators are not: a restore point
+/// has their state. Nor are MQTT sessions: they name topics by their ids, which a restore changes.
 pub fn is_copied(topic: &str, settings: &Settings) -> bool {
     is_restorable(topic) && !says(settings, ENABLE, false)
 }

@@ -53,8 +53,8 @@ impl StartsFile {
         }
     }
 
-    /// Begins a start. `last` is the number of the folder's last start. Call [`StartsFile::store`] before the
-    /// node's file names the new one.
+    /// Begins a start. `last` is the number of the data directory's last start. Call [`StartsFile::store`]
+    /// before the node's file names the new one.
     pub fn begin(&mut self, last: Generation, present: Start) -> History {
         if self.generation < last {
             *self = StartsFile { revision: self.revision, ..StartsFile::default() };
@@ -64,7 +64,7 @@ impl StartsFile {
         History { was_accepted: self.was_accepted, starts: earlier.chain([present]).collect() }
     }
 
-    /// The present start is about to ask the cluster to accept it.
+    /// Records the present start, before it asks the cluster to accept it.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -75,7 +75,7 @@ impl StartsFile {
             return Ok(());
         }
         if self.starts.len() + 1 == MAX_STARTS {
-            // The first one is surely accepted. Of the others, the newest are the most probable ones.
+            // Drops the second start: the first was accepted, and newer ones are the likelier candidates.
             self.starts.remove(1);
         }
         self.starts.push(start);

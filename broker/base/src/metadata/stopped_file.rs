@@ -24,7 +24,7 @@ struct Contents {
     generation: Generation,
 }
 
-/// Whether the start before `present` has stopped in order. False if that is not known.
+/// Whether the start before `present` ended with a clean shutdown. False if that is not known.
 #[boxed]
 pub async fn follows_orderly_stop(data_dir: &Path, present: Generation) -> bool {
     let read = STOPPED_FILE.load_optional(data_dir, |contents: &Contents| contents.generation).await;

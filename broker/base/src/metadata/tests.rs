@@ -14,7 +14,7 @@ fn topic() -> Topic {
     Topic { id: 1, name: "orders".into(), partitions: 3, config: Default::default() }
 }
 
-/// Random ids need a core.
+/// Creates both files on a core, because random ids need one.
 fn files() -> (NodeFile, ClusterFile) {
     Simulation::new(1).run(async {
         let cluster = ClusterFile { topics: vec![topic()], ..ClusterFile::new(RandomId::draw()) };

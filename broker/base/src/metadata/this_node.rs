@@ -20,7 +20,7 @@ pub struct ThisNode {
 }
 
 impl ThisNode {
-    /// The node that these files describe. It may have begun the cluster `founded` since.
+    /// The node that `metadata` describes. `founded` is the id of a cluster that it has founded since.
     pub fn new(metadata: &Metadata, (start, founded): (u64, Option<u128>), addresses: Addresses) -> ThisNode {
         let cluster = founded.map_or(metadata.cluster.cluster, RandomId::from_bits);
         ThisNode { number: metadata.node.node, start, cluster: cluster.to_string(), addresses }
@@ -32,7 +32,7 @@ impl ThisNode {
 pub struct Addresses(BTreeMap<String, String>);
 
 impl Addresses {
-    /// For a node whose listeners have these ports. Of several ports of one listener, the first one counts.
+    /// The addresses of listeners with these ports. If a listener has several ports, the first one counts.
     pub fn new<'a>(config: &NodeConfig, ports: impl Iterator<Item = (&'a ListenerConfig, u16)>) -> Addresses {
         let mut all = BTreeMap::new();
         for (listener, port) in ports {

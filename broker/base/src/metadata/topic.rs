@@ -51,7 +51,7 @@ pub struct Growth {
     pub nodes: Vec<Vec<u32>>,
 }
 
-/// A request for other settings of a topic.
+/// A request to change the settings of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alteration {
     /// The topic's name.
@@ -64,7 +64,7 @@ pub struct Alteration {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Topic {
-    /// Never used again; a new topic with the same name has another id.
+    /// The id, which is never used again: a new topic with the same name has another one.
     pub id: u64,
     /// The name, by Kafka's rules.
     pub name: String,
@@ -77,7 +77,8 @@ pub struct Topic {
 impl Topic {
     /// Checks the settings.
     ///
-    /// # Errors [`MetadataError::Settings`].
+    /// # Errors
+    /// [`MetadataError::Settings`].
     pub fn check_settings(&self) -> Result<(), MetadataError> {
         check_settings(&self.name, &self.config)
     }
@@ -85,7 +86,8 @@ impl Topic {
 
 /// Checks the settings of a topic.
 ///
-/// # Errors [`MetadataError::Settings`].
+/// # Errors
+/// [`MetadataError::Settings`].
 pub fn check_settings(name: &str, config: &BTreeMap<String, String>) -> Result<(), MetadataError> {
     let unreadable = |why| MetadataError::Settings { topic: name.to_owned(), why };
     partition_config(config).map(drop).map_err(unreadable)
@@ -104,7 +106,7 @@ mod tests {
 
     #[test]
     fn what_folders_depend_on_is_as_in_earlier_versions() {
-        // Recovery and coordinators look for records where these say.
+        // Recovery and coordinators find stored records with these functions, so the results must not change.
         let owners = [(7, 0, 3), (7, 1, 3), (7, 2, 3), (1 << 40, 5, 4)]
             .map(|(id, partition, of)| owner(id, partition, of));
         assert_eq!((owners, INTERNAL_PARTITIONS), ([1, 2, 0, 1], 16));

@@ -32,15 +32,15 @@ pub const MIRROR_SOURCE: &str = "mirror.source";
 /// The queue for which a gateway has created a topic. Only the broker sets it.
 pub const QUEUE_NAME: &str = "queue.name";
 
-/// The groups whose queues keep records from retention.
+/// The groups whose queues stop retention from removing their records.
 pub const RETENTION_QUEUES: &str = "retention.queues";
-/// Records go as soon as those queues have done them.
+/// Records are removed as soon as the queues of `retention.queues` have processed them.
 pub const RETENTION_CONSUMED: &str = "retention.consumed";
 const FOR_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
 /// Confluent's names, which Redpanda takes too, so that the definitions of topics work unchanged.
 const KEY_IDS: &str = "confluent.key.schema.validation";
 const VALUE_IDS: &str = "confluent.value.schema.validation";
-/// The way from a topic to its subject. Only Confluent's defaults are possible.
+/// How the subject is derived from the topic. Only Confluent's defaults are supported.
 const KEY_SUBJECT: &str = "confluent.key.subject.name.strategy";
 const VALUE_SUBJECT: &str = "confluent.value.subject.name.strategy";
 const CONTEXT: &str = "confluent.schema.validation.context.name";
@@ -213,17 +213,17 @@ pub fn is_followed(key: &str) -> bool {
     FOLLOWED.contains(&key)
 }
 
-/// Whether a mirror sets this, and no user.
+/// Whether only a mirror may set this key, and no user.
 pub fn is_of_mirror(key: &str) -> bool {
     [MIRROR_NAME, MIRROR_SOURCE].contains(&key)
 }
 
-/// Whether a mirror, a gateway or a restore sets this, and no user.
+/// Whether only a mirror, a gateway or a restore may set this key, and no user.
 pub fn is_set_by_broker(key: &str) -> bool {
     is_of_mirror(key) || [QUEUE_NAME, RESTORED_FROM, EARLIER_IDS].contains(&key)
 }
 
-/// The feature level that a cluster needs for these settings, and one that needs it. `None`: any level.
+/// The feature level that these settings need, and a key that needs it. `None`: any level is enough.
 pub fn needed_level(settings: &BTreeMap<String, String>) -> Option<(Level, &'static str)> {
     let later: [(Level, &[&str]); _] = [
         (levels::REMOTE, &[RESTORED_FROM, EARLIER_IDS]),
@@ -327,7 +327,7 @@ const COMPRESSION_TYPES: [&str; 6] = ["producer", "uncompressed", "gzip", "snapp
 pub struct Described {
     /// The setting's key.
     pub key: &'static str,
-    /// The value that holds.
+    /// The effective value.
     pub value: String,
     /// Whether the value was set, and is not the default.
     pub is_set: bool,
@@ -556,7 +556,7 @@ fn set_limit(value: &str, limit: &mut Option<u64>) -> bool {
     true
 }
 
-/// What happens to old records. If there are no policies, all of them are kept.
+/// The values of `cleanup.policy`. If there are none, all records are kept.
 fn policies(settings: &BTreeMap<String, String>) -> impl Iterator<Item = &str> + Clone {
     let policies = settings.get(CLEANUP_POLICY).map_or(DELETE, String::as_str);
     policies.split(',').map(str::trim).filter(|policy| !policy.is_empty())
@@ -568,7 +568,7 @@ pub fn is_only_compacted(settings: &BTreeMap<String, String>) -> bool {
     policies.peek().is_some() && policies.all(|policy| policy == COMPACT)
 }
 
-/// Says the same as an empty `cleanup.policy` in a way that all nodes of a cluster know.
+/// Replaces an empty `cleanup.policy` with `delete` and unlimited retention, which all releases understand.
 pub fn name_policy(settings: &mut BTreeMap<String, String>) {
     if policies(settings).next().is_none() {
         let limits = [(CLEANUP_POLICY, DELETE), ("retention.ms", "-1"), ("retention.bytes", "-1")];
@@ -578,7 +578,8 @@ pub fn name_policy(settings: &mut BTreeMap<String, String>) {
 
 /// Converts a topic's settings to the configuration of its partitions.
 ///
-/// # Errors The first unknown key or invalid value, with the valid ones.
+/// # Errors
+/// The first unknown key or invalid value, with the valid ones.
 pub fn partition_config(settings: &BTreeMap<String, String>) -> Result<PartitionConfig, String> {
     let mut config = read_settings(settings)?;
     let policies: Vec<&str> = policies(settings).collect();

@@ -19,10 +19,10 @@ pub trait Client: Any {
     fn stream(&self) -> &Stream;
     /// The queue of the client's replies.
     fn outbox(&self) -> &Rc<Outbox>;
-    /// Shuts its socket down. The task that serves it then ends.
+    /// Shuts the client's socket down. The task that serves the client then ends.
     fn close(&self);
-    /// Asks the client to end its connection in good order, if that needs the running node. Returns whether
-    /// it does.
+    /// Asks the client to disconnect cleanly, if that needs the running node. Returns whether the client was
+    /// asked.
     fn send_away(&self) -> bool {
         false
     }

@@ -1,4 +1,4 @@
-//! Sending and receiving bytes, and the memory for it. This folder knows the length of a frame, and no
+//! Sending and receiving bytes, and the memory for it. This module knows the length of a frame, and no
 //! topics.
 
 pub mod client;

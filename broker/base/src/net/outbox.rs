@@ -24,7 +24,7 @@ const SMALL_BUFFER_BYTES: RangeInclusive<usize> = 256..=4096;
 /// A slice of log memory keeps its whole chunk in memory. So smaller slices are copied if they have to wait.
 /// A slow reader then costs only its own bytes, and a fast reader costs no copy.
 const COPIED_BYTES: usize = 16 << 10;
-/// A buffer for such copies is longer if more bytes wait.
+/// The size of a buffer for copied slices. It is larger if more bytes wait.
 const COPY_BUFFER_BYTES: RangeInclusive<usize> = COPIED_BYTES..=64 << 10;
 
 /// The frames that wait to be sent to one client, in order.
@@ -99,7 +99,7 @@ impl Outbox {
         self.arrived.notify_all();
     }
 
-    /// Fills the buffer of small frames, and then begins another one. Growing it would copy its bytes again.
+    /// Copies bytes into the buffer of small frames. A full buffer is replaced, since growing would copy.
     fn push_copy(&self, bytes: &[u8]) {
         let mut small = self.small.borrow_mut();
         let (fitting, rest) = bytes.split_at(bytes.len().min(small.capacity() - small.len()));
@@ -140,7 +140,7 @@ impl Outbox {
         Reservation { outbox: self.clone(), bytes }
     }
 
-    /// Limits each send from now on. Other clients of the core are served between two of them.
+    /// Limits the bytes of each send from now on. Other clients of the core are served between two sends.
     pub fn set_send_bytes(&self, most: usize) {
         assert!((1..=SEND_BYTES).contains(&most), "a send makes progress, within the time for it");
         self.send_bytes.set(Some(most));

@@ -28,7 +28,7 @@ pub enum NotSecured {
     Failed,
 }
 
-/// The client of a new connection. If that comes from a proxy, it is the one that the proxy names.
+/// Identifies the client of a new connection. If it comes from a proxy, the proxy names the client.
 #[boxed]
 pub async fn identify(
     stream: &mut Stream,
@@ -47,11 +47,11 @@ pub async fn identify(
         }
         return None;
     }
-    // The loopback address of the proxy's machine is not that of this one.
+    // A client behind a proxy is never local: its loopback address is that of the proxy's machine.
     Some(Caller { is_local: false, ..Caller::new(direct.listener, stream.peer_addr().ip(), false) })
 }
 
-/// For a port of clients. Returns the client as its certificate names it.
+/// Accepts TLS on a port for clients. Returns the client as its certificate names it.
 #[boxed]
 pub async fn secure_client(
     stream: &mut Stream,
@@ -128,7 +128,7 @@ async fn secure(
         Ok(Ok(_)) if stream.has_tls() || !is_required => return Ok(()),
         Ok(Ok(_)) => (NotSecured::Plain, "it does not use TLS, which this port requires"),
         Ok(Err(error)) => {
-            // Health checks connect and leave, without an error of TLS.
+            // Only TLS errors are logged: health checks connect and disconnect without one.
             if let Some(error) = error.get_ref().and_then(|error| error.downcast_ref::<Failed>()) {
                 refuse_handshake(who, caller, &error.0, security);
             }

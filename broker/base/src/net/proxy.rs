@@ -11,7 +11,7 @@ use proxy_header::{Error, ParseConfig, ProxyHeader};
 
 use super::stream::Stream;
 
-/// Load balancers add some hundred bytes of their own to the addresses.
+/// The longest header. Load balancers add some hundred bytes of their own to the addresses.
 const HEADER_BYTES: usize = 4 << 10;
 
 /// Why a connection that [begins with a header](begins_with_header) is not served.
@@ -29,7 +29,7 @@ pub fn begins_with_header(first: &[u8]) -> bool {
 /// The client that a header names, and the length of the header. A proxy's own health check names no client.
 type Header = (Option<SocketAddr>, usize);
 
-/// `None`: the header is not complete yet.
+/// Parses a header. `None`: it is not complete yet.
 fn parse(received: &[u8]) -> io::Result<Option<Header>> {
     match ProxyHeader::parse(received, ParseConfig { include_tlvs: false, ..ParseConfig::default() }) {
         Ok((header, bytes)) => Ok(Some((header.proxied_address().map(|both| both.source), bytes))),
@@ -39,7 +39,7 @@ fn parse(received: &[u8]) -> io::Result<Option<Header>> {
     }
 }
 
-/// Reads the header, and gives the stream the address of its client. `InvalidData`: there is none.
+/// Reads the header, and gives the stream the address of its client. `InvalidData`: there is no valid header.
 pub(super) async fn read_header(stream: &mut Stream) -> io::Result<()> {
     let mut received = Vec::new();
     loop {

@@ -28,7 +28,7 @@ pub enum Fill {
     Taken(usize),
     /// The frame is so large that it needs a memory permit first.
     NeedsMemory {
-        /// Bytes of the frame that are already there.
+        /// Bytes of the frame that were already received.
         have: usize,
         /// Length of the whole frame.
         whole: usize,
@@ -118,7 +118,8 @@ impl PartialFrame {
 
     /// Adds bytes from the start of `input`, up to the end of the frame.
     ///
-    /// # Errors If the frame's header is invalid.
+    /// # Errors
+    /// If the frame's header is invalid.
     pub fn fill(&mut self, input: &[u8]) -> Result<Fill, FrameError> {
         let mut taken = 0;
         loop {
@@ -158,7 +159,7 @@ impl PartialFrame {
         }
     }
 
-    /// Only frames that a client may send get memory.
+    /// Checks that the frame is a request: only frames that a client may send get memory.
     fn check_is_request(&self) -> Result<(), FrameError> {
         let Some(header) = self.bytes().first_chunk() else { return Ok(()) };
         let kind = FrameHeader::decode(header)?.kind;
@@ -174,13 +175,13 @@ impl PartialFrame {
         self.permit = Some(permit);
     }
 
-    /// There is no permit for the whole frame. It first uses the connection's allowance, and then gets memory
-    /// in steps.
+    /// Call this if there is no permit for the whole frame. The frame then first uses the connection's
+    /// allowance, and gets more memory in steps.
     pub fn reassemble_in_steps(&mut self) {
         self.in_steps = true;
     }
 
-    /// The memory of the permit is full.
+    /// Notes that the memory of the permit is full.
     pub fn mark_filled(&self) {
         if let Some(permit) = &self.permit {
             permit.mark_filled();

@@ -36,7 +36,7 @@ enum Half {
 /// The shard's memory for the reassembly of large frames, and how it is shared.
 #[derive(Default)]
 pub struct ReassemblyBudget {
-    /// By [`Half`].
+    /// The bytes in use, by [`Half`].
     taken: [Cell<usize>; 2],
     returned: Notify,
     waiting: Cell<usize>,
@@ -143,7 +143,7 @@ impl ReassemblyPermit {
         self.bytes
     }
 
-    /// The memory is filled, so its holder can no longer be too slow.
+    /// Notes that the memory is filled. Its holder then cannot be disconnected for being too slow.
     pub fn mark_filled(&self) {
         self.budget.deadlines.remove(self.number);
     }

@@ -24,7 +24,7 @@ pub struct Stream {
     pub counted: Option<Counted>,
     /// The client that a proxy has named.
     proxied: Option<Arc<SocketAddr>>,
-    /// On this core.
+    /// The bytes that were transferred since the stream came to this core.
     transferred: Rc<Cell<Transferred>>,
 }
 
@@ -100,12 +100,12 @@ impl Stream {
         Ok(received)
     }
 
-    /// The other side, or the client that it has named as a proxy.
+    /// The address of the other side, or of the client that it has named as a proxy.
     pub fn peer_addr(&self) -> SocketAddr {
         self.proxied.as_deref().copied().unwrap_or_else(|| self.socket.peer_addr())
     }
 
-    /// The bytes since the stream came to this core.
+    /// The bytes that were transferred since the stream came to this core.
     pub fn transferred(&self) -> Transferred {
         self.transferred.get()
     }

@@ -19,8 +19,8 @@ use crate::security::turns::Turns;
 /// The most bytes of a single receive.
 const RECEIVE_BYTES: usize = 4 << 10;
 
-/// A request for another key share (HelloRetryRequest) is shorter, and an answer with a certificate is
-/// longer.
+/// Separates a server's answers by length: a request for another key share (HelloRetryRequest) is shorter
+/// than this, and an answer with a certificate is longer.
 const RETRY_BYTES: usize = 200;
 
 /// The state of an encrypted connection.
@@ -49,7 +49,7 @@ pub enum Computed<'a> {
 }
 
 impl Computed<'_> {
-    /// Only the step with the signature waits for a turn, so a handshake that has cost one also ends.
+    /// Runs a handshake step. Steps after the signature wait for no turn, so that it is not wasted.
     async fn run<T: Send + 'static>(
         self,
         has_signed: bool,
@@ -78,7 +78,7 @@ impl Tls {
         }
         .map_err(failed)?;
         loop {
-            // After an error, this is the alert that names it to the other side.
+            // After an error, the output is the alert that reports it to the other side.
             let output = session.take_output();
             has_signed |= output.len() > RETRY_BYTES;
             let sent = socket.send(vec![output]).await;
@@ -102,7 +102,7 @@ impl Tls {
         self.session.borrow().peer_certificate().map(<[u8]>::to_vec)
     }
 
-    /// The next bytes; none if the other side sends no more. Only if `may_arm`, a receive may stay running.
+    /// The next bytes; empty at the end of the stream. A receive may stay running only if `may_arm` is set.
     pub async fn recv(&self, socket: &TcpStream, most: usize, may_arm: bool) -> io::Result<Bytes> {
         let mut until = None;
         while self.plain.borrow().is_empty() {
@@ -137,7 +137,7 @@ impl Tls {
         Ok(buffer)
     }
 
-    /// An idle connection keeps no buffer.
+    /// Takes up to `most` decrypted bytes. Once all are taken, the connection keeps no buffer.
     fn take(&self, most: usize) -> BytesMut {
         if most < self.plain.borrow().len() {
             self.plain.borrow_mut().split_to(most)
@@ -146,7 +146,7 @@ impl Tls {
         }
     }
 
-    /// Half a record has a time limit of its own, because the protocols do not see it.
+    /// Receives encrypted bytes. A partial TLS record has its own time limit: the protocols do not see it.
     async fn receive(
         &self,
         socket: &TcpStream,

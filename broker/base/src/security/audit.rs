@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::caller::{Caller, Proof};
 use crate::limits::{AUDIT_REPEATED_FOR, MAX_AUDIT_RECORDS};
 
-/// Clients choose the texts.
+/// The longest text in an audit record. It is limited because clients choose the texts.
 const TEXT_BYTES: usize = 400;
 
 /// What a client has done.
@@ -33,7 +33,7 @@ struct Event {
 /// An event that has happened `count` times.
 #[derive(Serialize)]
 pub struct Record {
-    /// When, in Unix milliseconds.
+    /// The time of the event, in Unix milliseconds.
     #[serde(skip)]
     pub at_ms: i64,
     #[serde(flatten)]
@@ -117,7 +117,7 @@ impl Audit {
             repeated.insert(event.clone(), (now(), 0));
             self.add(event, 1);
         } else {
-            // Any client can cause these, so they must neither fill the disk nor displace changes.
+            // Any client can cause such events, so they must neither fill the disk nor displace changes.
             self.missing.set(self.missing.get() + 1);
         }
     }

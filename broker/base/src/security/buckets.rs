@@ -50,7 +50,7 @@ impl Bucket {
     }
 }
 
-/// The limit is a part of the key, so that a changed one begins without a debt.
+/// The buckets by key and limit, so that a changed limit begins without a debt.
 type ByLimit<K> = BTreeMap<(K, u64), Arc<Bucket>>;
 
 /// All buckets, and their number after the unused ones were last removed.

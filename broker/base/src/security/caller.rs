@@ -25,7 +25,7 @@ pub struct Caller {
     pub has_tls: bool,
     /// The client's machine.
     pub address: IpAddr,
-    /// The client is a program of this machine, as far as the listener trusts its address.
+    /// Whether the client runs on this machine. False if the listener does not trust loopback addresses.
     pub is_local: bool,
     /// The thumbprint of the client's verified certificate.
     pub thumbprint: Option<Thumbprint>,
@@ -41,10 +41,10 @@ pub enum Proof {
     None,
     Certificate,
     Login(Mechanism),
-    /// The client is the schema registry of a node of this cluster. No client can show this.
+    /// The client is the schema registry of a node of this cluster. No external client can give this proof.
     Registry,
-    /// The client is the gateway of a node of this cluster, which has checked its own clients. No client can
-    /// show this.
+    /// The client is the gateway of a node of this cluster, which has checked its own clients. No external
+    /// client can give this proof.
     Gateway,
 }
 
@@ -87,7 +87,7 @@ impl Caller {
         format!("/{}", self.address)
     }
 
-    /// Whether [`Caller::host`] is this one.
+    /// Whether [`Caller::host`] equals `host`.
     pub fn has_host(&self, host: &str) -> bool {
         host.strip_prefix('/').and_then(|address| address.parse().ok()) == Some(self.address)
     }

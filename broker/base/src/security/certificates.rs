@@ -30,11 +30,11 @@ const EXPIRED: &str = "has expired; replace the file";
 pub struct Own {
     path: PathBuf,
     identity: Identity,
-    /// What [`Own::verify`] has found when the file was read. Signatures take too long for each check.
+    /// The cached result of [`Own::verify`] from when the file was read, because checking signatures is slow.
     refusal: Option<String>,
 }
 
-/// By a certificate for clients: the hosts that it must have.
+/// The host names that each certificate for clients must have.
 pub type Hosts = BTreeMap<CertificateFiles, Vec<String>>;
 
 /// The CAs of one port, and their file.
@@ -70,10 +70,10 @@ impl Own {
         self.chain().first().is_some_and(|leaf| *leaf.validity_ms.end() < wall_clock_ms())
     }
 
-    /// Why clients would refuse this part of its chain now. `hosts` are those that the node names to them.
+    /// Why clients would refuse this part of the chain now. `hosts` are the names that the node advertises.
     fn faults(&self, chain: &[Link], hosts: &[String]) -> Vec<String> {
         let (mut faults, now_ms) = (Vec::new(), wall_clock_ms());
-        // Clients have their own copy of a root.
+        // Roots are skipped, because clients have their own copies of them.
         for (at, link) in chain.iter().enumerate().filter(|(at, link)| *at == 0 || !link.is_root) {
             if now_ms < *link.validity_ms.start() {
                 faults.push(format!("{}is not valid yet; check the clocks", which(at, link)));
@@ -92,7 +92,7 @@ impl Own {
         faults
     }
 
-    /// What else the TLS library finds in this part of its chain. It names only one fault, and not the link.
+    /// Any other fault that the TLS library finds in this part of the chain. It names one, without the link.
     fn verify(&self, chain: &[Link]) -> Option<String> {
         if !self.faults(chain, &[]).is_empty() {
             return None;
@@ -101,8 +101,8 @@ impl Own {
         Some(format!("is refused by clients: {error}"))
     }
 
-    /// Checks a renewal for the clients' port. A fault that both have is no reason to keep the earlier one:
-    /// the clients of this node may not mind it.
+    /// Checks a renewed certificate for the clients' port. A fault that the earlier certificate has too is
+    /// accepted: the clients of this node may ignore it.
     pub fn check_renewal(&self, earlier: &Own, hosts: &[String]) -> Result<(), String> {
         if earlier.has_expired() {
             return Ok(());
@@ -212,7 +212,7 @@ impl Certificates {
         self.of_clients.iter().chain(self.of_nodes.iter().map(|(_, trusted)| trusted))
     }
 
-    /// For each file, when the certificate with the earliest end is valid, in Unix milliseconds.
+    /// For each file, the validity period of the certificate that expires first, in Unix milliseconds.
     pub fn expirations(&self) -> BTreeMap<&Path, RangeInclusive<i64>> {
         let own = self.own().map(|own| (own.path.as_path(), own.chain()));
         let trusted = self.trusted().map(|trusted| (trusted.0.as_path(), trusted.links()));
@@ -253,7 +253,7 @@ impl Certificates {
         warnings
     }
 
-    /// A CA that has signed the CA for clients probably signs more than nodes.
+    /// Warns if a CA of `--peer-ca` has signed a CA for clients: it probably signs more than nodes.
     fn shared_root(&self) -> Option<String> {
         let (of_clients, (_, of_nodes)) = (self.of_clients.as_ref()?.links(), self.of_nodes.as_ref()?);
         let root =

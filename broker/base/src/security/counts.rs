@@ -1,4 +1,4 @@
-//! What a core counts for metrics about the clients that it lets in, refuses and slows down.
+//! A core's metrics about the clients that it accepts, refuses and throttles.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use ringlog_security::access::Rate;
 
 use crate::meters::Listener;
 
-/// What a core counts for metrics about the clients that it lets in, refuses and slows down.
+/// A core's metrics about the clients that it accepts, refuses and throttles.
 #[derive(Clone, Debug, Default)]
 pub struct Counts {
     /// By listener and mechanism: the authentications that have succeeded, and those that have failed.

@@ -1,7 +1,8 @@
 //! Limits how fast one machine can try passwords of one user.
 //!
-//! A pause only after wrong passwords would not help, because silence is an answer too. So a right password
-//! waits as long as a wrong one. Other users of that machine, and that user on other machines, do not wait.
+//! A pause only after wrong passwords would not help, because a missing quick answer would reveal the result.
+//! So a right password waits as long as a wrong one. Other users of that machine, and that user on other
+//! machines, do not wait.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -20,7 +21,7 @@ pub struct Guesses(Mutex<BTreeMap<(IpAddr, String), Debt>>);
 
 #[derive(Debug)]
 struct Debt {
-    /// When the wrong passwords would have ended, with one in each [`GUESS_EVERY`].
+    /// When the debt is paid off. Each wrong password adds one [`GUESS_EVERY`].
     paid_at: Instant,
     user_exists: bool,
 }
@@ -46,7 +47,7 @@ impl Guesses {
         }
         if !guess.is_right {
             if all.len() >= MAX_GUESSED_USERS {
-                // Invented names must not displace those of users.
+                // Guesses for unknown users must not displace those for real users.
                 all.retain(|_, debt| debt.user_exists && debt.paid_at > now);
                 while all.len() > MAX_GUESSED_USERS / 2 {
                     all.pop_first();

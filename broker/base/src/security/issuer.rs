@@ -1,7 +1,7 @@
 //! The newest keys of an issuer that has them at a URL.
 //!
 //! Invariants:
-//! - Keys are replaced only by a valid set. So tokens work while the issuer does not.
+//! - Keys are replaced only by a valid set. So tokens still work while the issuer is down.
 //! - One fetch runs at a time, on a thread of its own, and clients can cause only one in
 //!   [`KEYS_ASKED_EVERY`].
 //!
@@ -17,9 +17,9 @@ use ringlog_security::tls::Authorities;
 use super::key_source::KeySource;
 use crate::limits::{ISSUER_ANSWERS_WITHIN, KEYS_ASKED_EVERY};
 
-/// An issuer that hangs must delay no handshake and no password.
+/// The thread for fetches. An issuer that hangs must not delay handshakes or password checks.
 static FETCHER: Workers = Workers::new("issuer", 1);
-/// The fetch may be that of another core, so its end is polled.
+/// How often to poll for the end of a fetch, which another core may have started.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// The newest keys of an issuer that has them at a URL.
@@ -31,11 +31,11 @@ pub struct Issuer {
 
 #[derive(Debug, Default)]
 struct State {
-    /// With the time of their fetch, in Unix milliseconds.
+    /// The keys, and the time of their fetch in Unix milliseconds.
     keys: Option<(Arc<KeySet>, i64)>,
     /// No fetch begins before this.
     next: Option<Instant>,
-    /// When the last fetch that has ended began, and its error.
+    /// The start time and the result of the last completed fetch.
     ended: Option<(Instant, Result<(), String>)>,
 }
 
@@ -69,7 +69,7 @@ impl Issuer {
                 continue;
             };
             let (this, trusted, at_ms) = (Arc::clone(self), trusted.cloned(), wall_clock_ms());
-            // The worker keeps the result, because the client that has asked may leave.
+            // The worker stores the result, because the client that has asked may disconnect.
             let fetch =
                 move || this.end(began, at_ms, this.source.fetch(trusted.as_ref(), ISSUER_ANSWERS_WITHIN));
             FETCHER.run(fetch).await.map_err(|error| error.to_string())?;
@@ -79,13 +79,13 @@ impl Issuer {
     fn begin(&self) -> Option<Instant> {
         let (mut state, at) = (self.state(), now());
         state.next.is_none_or(|next| next <= at).then(|| {
-            // The end of the fetch sets an earlier time.
+            // Blocks further fetches while this one runs. `end` then sets an earlier time.
             state.next = Some(at + 3 * ISSUER_ANSWERS_WITHIN);
             at
         })
     }
 
-    /// The log gets each change of the outcome, also of a fetch that a client has caused.
+    /// Stores the result of a fetch. Logs each change of the outcome, also if a client caused the fetch.
     fn end(&self, began: Instant, at_ms: i64, fetched: Result<KeySet, String>) {
         let mut state = self.state();
         let was_empty = state.keys.as_ref().is_some_and(|(keys, _)| keys.is_empty());

@@ -1,4 +1,4 @@
-//! Fetches the public keys of the issuer of tokens. This blocks, so it is not for a core's thread.
+//! Fetches the public keys of the issuer of tokens. This blocks, so do not call it on a core's thread.
 
 use std::time::Duration;
 
@@ -13,16 +13,16 @@ use super::unserved::short;
 use crate::config::SecurityConfig;
 use crate::limits::MAX_ISSUER_BYTES;
 
-/// OpenID Connect Discovery, section 4.
+/// The path of the discovery document (OpenID Connect Discovery, section 4).
 const DISCOVERY: &str = "/.well-known/openid-configuration";
 
 /// Where the keys of an issuer are on the web.
 #[derive(Clone, Debug)]
 pub struct KeySource {
     url: Uri,
-    /// `url` has the document of this issuer, which has the URL of its keys.
+    /// If set, `url` is the discovery document of this issuer, which contains the URL of its keys.
     discovered_for: Option<String>,
-    /// Plain HTTP is good enough, also on the network.
+    /// Plain HTTP is allowed, also to other machines.
     is_insecure: bool,
 }
 
@@ -37,7 +37,7 @@ fn is_local(url: &Uri) -> bool {
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
 }
 
-/// A program that can change the keys in transit can authenticate as any user.
+/// Parses the URL of keys. Plain HTTP is restricted: an attacker who changes the keys can pose as any user.
 fn parse_url(text: &str, takes_plain: impl Fn(&Uri) -> bool) -> Result<Uri, String> {
     let url = text.trim().parse::<Uri>().ok().filter(|url| url.host().is_some_and(|host| !host.is_empty()));
     match url.as_ref().and_then(|url| Some((url, url.scheme_str()?))) {
@@ -54,7 +54,7 @@ fn parse_url(text: &str, takes_plain: impl Fn(&Uri) -> bool) -> Result<Uri, Stri
 }
 
 impl KeySource {
-    /// `None`: there are no tokens, or their keys are in a file.
+    /// The source that the settings name. `None`: there are no tokens, or their keys are in a file.
     pub fn of(config: &SecurityConfig) -> Result<Option<KeySource>, String> {
         let (url, discovered_for) = match (config.oauth_jwks_url(), &config.oauth_jwks, &config.oauth_issuer)
         {
@@ -106,7 +106,7 @@ fn get(url: &Uri, trusted: Option<&Authorities>, within: Duration) -> Result<Vec
     let agent: Agent = Agent::config_builder()
         .tls_config(tls.build())
         .https_only(has_tls)
-        // A plain answer must not lead away from this machine.
+        // Without TLS, a redirect could lead away from this machine.
         .max_redirects(if has_tls { 5 } else { 0 })
         .proxy(ureq::Proxy::try_from_env().filter(|_| !is_local(url)))
         .timeout_global(Some(within))

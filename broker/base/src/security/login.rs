@@ -20,9 +20,9 @@ use super::turns::NO_WORKER;
 use super::unserved::short;
 use crate::config::Mode;
 
-/// All that a client learns of a failed authentication.
+/// The only message that a client gets for a failed authentication.
 pub const FAILED: &str = "authentication failed: the user, the password or the token is not valid";
-/// What a client learns of an authentication that the broker does not decide.
+/// The message for an authentication that the broker cannot decide now.
 pub const NOT_NOW: &str = "the login cannot be checked now; try it again later";
 const TOO_MANY: SaslError = SaslError("this machine has sent too many wrong passwords for the user");
 const WRONG_PASSWORD: SaslError = SaslError("the user is unknown, or the password is wrong");
@@ -44,7 +44,7 @@ type Verified = Result<(String, Option<(Principal, Option<Duration>)>), SaslErro
 /// An authentication that has begun.
 pub struct Login {
     pub mechanism: Mechanism,
-    /// Who the client says it is.
+    /// The user name that the client claims.
     user: String,
     scram: Option<Box<scram::Server>>,
     /// The shortest delay before a refusal is sent.
@@ -82,7 +82,7 @@ pub fn offered(security: &Security, caller: &Caller) -> Vec<Mechanism> {
 }
 
 impl Login {
-    /// Begins an authentication. The error says which mechanisms there are, and is in the log too.
+    /// Begins an authentication. The error lists the available mechanisms, and is also logged.
     pub fn begin(security: &Security, caller: &Caller, name: &str) -> Result<Login, String> {
         let offered = offered(security, caller);
         if let Some(&mechanism) = offered.iter().find(|one| one.name() == name) {
@@ -131,7 +131,7 @@ impl Login {
             let why = SaslError("the user or the mechanism is not that of the first login");
             return self.fail(security, caller, why).await;
         }
-        // No connection lasts for a year, and a token may name any time.
+        // Caps the lifetime: a token may name any expiry, and no connection lasts for a year.
         let limits = [security.config().sasl_max_lifetime.filter(|most| !most.is_zero()), valid_for];
         let expires = limits
             .into_iter()

@@ -1,4 +1,4 @@
-//! Who a client is, and what it may do. This folder knows neither frames nor storage.
+//! Who a client is, and what it may do. This module knows neither frames nor storage.
 
 pub mod addresses;
 pub mod audit;

@@ -33,12 +33,12 @@ pub struct NodeSecurity {
     pub move_buckets: Buckets<Option<u32>>,
     /// The rates of writes to the object store (0) and of reads from it (1).
     pub remote_buckets: Buckets<usize>,
-    /// The nodes that call this one, and are refused.
+    /// The nodes that connect to this one, and are refused.
     pub refused_nodes: RefusedNodes,
     /// The salts of unknown users come from this id. The id is the same on all nodes and at each start, and
     /// clients learn it only after their authentication.
     pub cluster_id: OnceLock<String>,
-    /// What tokens must say.
+    /// The claims that a token must have.
     pub(super) expected: Expected,
     /// The issuer of tokens, if it has its keys at a URL.
     pub issuer: Option<Arc<Issuer>>,
@@ -101,7 +101,7 @@ impl NodeSecurity {
         }
     }
 
-    /// For connections to other nodes. `None`: they are plain.
+    /// TLS for connections to other nodes. `None`: they do not use TLS.
     pub fn connector(&self) -> Option<Connector> {
         let (_, connector) = self.secrets().for_nodes.clone()?;
         (self.config.broker.security.peer_tls() >= PeerTls::Prefer).then_some(connector)
@@ -127,7 +127,7 @@ impl NodeSecurity {
             else {
                 continue;
             };
-            // Each change of the files gets its answer in the log, also if that is the same as before.
+            // The outcome of each change of the files is logged, even if it is the same as before.
             let is_changed = updated.1 != known;
             for error in updated.0.iter().filter(|error| is_changed || !errors.contains(*error)) {
                 reached("changed secrets refused");

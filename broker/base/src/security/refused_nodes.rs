@@ -1,4 +1,4 @@
-//! The nodes that this one refuses because of their `Hello`. They call ten times a second.
+//! The nodes that this one refuses because of their `Hello`. They try to connect ten times a second.
 //!
 //! Invariant: a node and its reason have one line in the log in a minute.
 //! Tested by `another_cluster_is_reported_while_its_members_keep_calling`.
@@ -13,12 +13,12 @@ use ringlog_reactor::{Instant, now};
 
 use crate::limits::{MAX_PEER_HANDSHAKES, PEER_SILENT_AFTER};
 
-/// The pause between two lines about one node.
+/// The shortest time between two log lines about one node.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);
-/// A node that has not called for this long counts as stopped.
+/// A node that has not tried to connect for this long counts as stopped.
 const GONE_AFTER: Duration = Duration::from_secs(10);
 
-/// The refused nodes that still call, by their number, their address and the reason.
+/// The refused nodes that still try to connect, by their number, their address and the reason.
 #[derive(Debug, Default)]
 pub struct RefusedNodes(Mutex<BTreeMap<(u32, IpAddr, String), Calls>>);
 
@@ -31,15 +31,16 @@ struct Calls {
 }
 
 impl Calls {
-    /// A few calls mean nothing: the caller may be about to stop, or to learn another address.
+    /// Whether a member of another cluster keeps connecting. A few attempts prove nothing: it may be about to
+    /// stop, or to learn another address.
     fn show_other_cluster(&self) -> bool {
         self.is_of_other_cluster && self.last - self.first >= PEER_SILENT_AFTER
     }
 }
 
 impl RefusedNodes {
-    /// Notes a refusal. `is_of_other_cluster`: a member of another cluster has called this node by its
-    /// number. Returns whether the log has got a line.
+    /// Notes a refusal. `is_of_other_cluster`: a member of another cluster has addressed this node by its
+    /// number. Returns whether a line was logged.
     pub fn note(&self, node: u32, address: IpAddr, reason: &str, is_of_other_cluster: bool) -> bool {
         let (mut all, at) = (self.0.lock().expect("no holder panics"), now());
         all.retain(|_, calls| at - calls.last < GONE_AFTER);

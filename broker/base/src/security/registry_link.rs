@@ -20,7 +20,7 @@ pub struct IdsRequest {
     pub answer: oneshot::Sender<Answer>,
 }
 
-/// The way to the registry. Clones lead to the same one.
+/// The channel to the registry. Clones use the same channel.
 #[derive(Clone, Debug)]
 pub struct RegistryLink {
     requests: Sender<IdsRequest>,
@@ -34,7 +34,7 @@ impl RegistryLink {
         (RegistryLink { requests, changes: Arc::default() }, asked)
     }
 
-    /// How often the registry has changed. An answer holds while this is the same as before its request.
+    /// How often the registry has changed. An answer is valid if this has not changed since its request.
     pub fn changes(&self) -> u64 {
         self.changes.load(Ordering::Acquire)
     }

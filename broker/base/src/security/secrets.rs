@@ -19,10 +19,10 @@ use crate::limits::HANDSHAKE_WORKERS;
 /// The user whose password is in a file, so that no ACL and no lost quorum can lock it out.
 pub const ADMIN: &str = "admin";
 
-/// For the signatures and passwords of clients. Many handshakes must not delay the checks of compressed
-/// batches, which have other threads.
+/// The threads for the signatures and passwords of clients. Many handshakes must not delay the checks of
+/// compressed batches, which have other threads.
 pub static WORKERS: Workers = Workers::new("handshake", HANDSHAKE_WORKERS);
-/// For the handshakes between nodes. They have one second, so they must not wait in one queue with clients.
+/// The threads for handshakes between nodes, which have only a second and must not queue with clients.
 pub static NODE_WORKERS: Workers = Workers::new("handshake-node", HANDSHAKE_WORKERS);
 
 /// The contents of the files, or why they cannot be read.
@@ -40,7 +40,7 @@ pub struct Secrets {
     pub admin: BTreeMap<Hash, Credential>,
     /// The keys for tokens, if they are in a file.
     pub(super) token_keys: Option<Arc<KeySet>>,
-    /// `--oauth-ca`.
+    /// The CAs of `--oauth-ca`.
     pub(super) issuer_ca: Option<Authorities>,
     /// What both ports were set up from.
     certificates: Certificates,
@@ -100,7 +100,7 @@ impl Secrets {
         self.for_clients.get(&listener.key()).cloned()
     }
 
-    /// The files with certificates and CAs, and when the one that ends first is valid, in Unix milliseconds.
+    /// For each file of certificates or CAs: the validity of the first to expire, in Unix milliseconds.
     pub fn expirations(&self) -> impl Iterator<Item = (&Path, RangeInclusive<i64>)> {
         self.certificates.expirations().into_iter()
     }
@@ -110,8 +110,8 @@ impl Secrets {
         self.certificates.warnings(&own_certificates(config))
     }
 
-    /// Takes what can be used of the files, and returns what is wrong with the others. For those, the earlier
-    /// contents stay.
+    /// Loads the usable files, and returns the errors of the others. For those, the earlier contents stay in
+    /// use.
     pub fn update(&mut self, config: &NodeConfig, files: &Files) -> Vec<String> {
         let (security, mut errors) = (&config.broker.security, Vec::new());
         for (own, hosts) in own_certificates(config) {
@@ -167,7 +167,7 @@ fn jwks_file(config: &SecurityConfig) -> Option<PathBuf> {
     config.oauth_jwks.clone().filter(|_| config.oauth_jwks_url().is_none())
 }
 
-/// The certificates for clients, each with the hosts to which its listeners send them.
+/// The certificates for clients, each with the hosts that its listeners advertise.
 fn own_certificates(config: &NodeConfig) -> Hosts {
     let mut all = Hosts::new();
     for listener in config.all_listeners() {

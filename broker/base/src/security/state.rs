@@ -36,16 +36,16 @@ pub struct Security {
     pub audit: Audit,
     /// The clients that could not be served.
     pub unserved: Unserved,
-    /// The connections to the port for nodes that could not be served. Clients cannot use up their lines.
+    /// The peer connections that could not be served. Clients cannot use up their log lines.
     unserved_nodes: Unserved,
-    /// Who waits for the workers.
+    /// The clients that wait for the worker threads.
     pub turns: Turns,
-    /// For metrics.
+    /// The counters for metrics.
     pub counts: RefCell<Counts>,
 }
 
 impl Security {
-    /// For a core of this node.
+    /// Creates the state for one core of this node.
     pub fn new(node: Arc<NodeSecurity>) -> Rc<Security> {
         let is_enforced = node.config.has_authentication();
         let audit = Audit::new(node.config.broker.security.audit.unwrap_or(is_enforced));
@@ -68,7 +68,7 @@ impl Security {
         &self.node
     }
 
-    /// Records and counts that a client has shown who it is.
+    /// Audits and counts a successful authentication.
     pub fn admit(&self, caller: &Caller, mechanism: &'static str) {
         self.record(caller, mechanism, None);
     }
@@ -115,7 +115,7 @@ impl Security {
         self.version.set(self.version.get() + 1);
     }
 
-    /// What was decided is valid while this stays the same.
+    /// Changes with the users, ACLs and quotas. A cached decision is valid while this stays the same.
     #[inline]
     pub fn version(&self) -> u64 {
         self.version.get()

@@ -21,15 +21,15 @@ use crate::limits::QUOTA_WINDOW;
 pub struct Throttle {
     security: Rc<Security>,
     pub caller: Arc<Caller>,
-    /// By the number of the rate, for this version of the quotas.
+    /// The client's bucket for each rate, as of this version of the quotas.
     buckets: RefCell<Vec<Option<Arc<Bucket>>>>,
     version: Cell<u64>,
-    /// By the number of the rate: when the next request may be served.
+    /// For each rate, when the next request may be served.
     turns: Cell<[Option<Instant>; Rate::ALL.len()]>,
 }
 
 impl Throttle {
-    /// For a client on this core.
+    /// Creates the throttle of a client on this core.
     pub fn new(security: &Rc<Security>, caller: Arc<Caller>) -> Throttle {
         Throttle {
             security: Rc::clone(security),
@@ -88,7 +88,7 @@ impl Throttle {
         });
     }
 
-    /// The next request comes after all that the quota's clients have used until now.
+    /// Schedules the next request for when the quota's present debt is paid off.
     fn take_turn(&self, rate: Rate, bucket: &Bucket) -> Instant {
         let (mut turns, at) = (self.turns.get(), now() + bucket.debt());
         turns[rate as usize] = Some(at);

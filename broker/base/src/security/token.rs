@@ -56,7 +56,8 @@ async fn check(security: &Security, caller: &Caller, token: &str) -> Result<Clai
     security.turns.run(caller.address, verify).await.map_err(|_| NO_WORKER)?
 }
 
-/// People choose claims such as `preferred_username`, and most issuers have an `admin` of their own.
+/// Whether a token must not name this user. Users choose claims such as `preferred_username`, and most
+/// issuers have an `admin` of their own.
 fn is_reserved(security: &Security, user: &str) -> bool {
     let config = security.config();
     let is_listed = config.super_users.iter().flatten().any(|one| Principal::user(user).is(one));

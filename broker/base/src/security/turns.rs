@@ -18,7 +18,7 @@ use crate::limits::HANDSHAKE_WORKERS;
 
 /// Why an authentication is not decided if [`Turns::run`] fails.
 pub(super) const NO_WORKER: SaslError = SaslError("the broker could not check it");
-/// A worker finds its next work without waiting for the core.
+/// The most turns at a time: two for each worker, so that it need not wait for the core between them.
 const AT_A_TIME: usize = 2 * HANDSHAKE_WORKERS;
 
 /// The turns of a core's clients at the workers.
@@ -50,7 +50,8 @@ impl Turns {
 
     /// Computes for a client at this address, in its turn.
     ///
-    /// # Errors If the workers cannot do it.
+    /// # Errors
+    /// If the workers cannot do it.
     pub async fn run<T: Send + 'static>(
         &self,
         address: IpAddr,

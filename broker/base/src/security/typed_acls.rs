@@ -19,7 +19,7 @@ pub fn in_usual_form(rule: Rule) -> Rule {
     Rule { name, principal: Principal::typed(&rule.principal), host, ..rule }
 }
 
-/// Checks the name in a new ACL. One for `orders*` would be about no topic, and one that denies would protect
+/// Checks the name in a new ACL. An ACL for `orders*` would match no topic, so a denial would protect
 /// nothing.
 ///
 /// # Errors

@@ -1,5 +1,5 @@
-//! Log lines about clients that cannot be served. Such a client sees only that it was disconnected, so people
-//! look for the reason in the log.
+//! Log lines about clients that cannot be served. Such a client sees only that it was disconnected, so
+//! operators need the reason in the log.
 //!
 //! Invariant: clients that try it again and again, and health checks, do not fill the log.
 //! Tested by `a_client_and_its_reason_have_one_line_in_an_hour`.
@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use ringlog_reactor::{Instant, now};
 
-/// The same client has another line for the same reason only after this time.
+/// The shortest time between two log lines for the same client and reason.
 const AGAIN_AFTER: Duration = Duration::from_secs(3600);
-/// The most lines of a core in that time.
+/// The most log lines of a core within `AGAIN_AFTER`.
 const MOST: usize = 100;
-/// The most lines about one address. A client chooses a part of some reasons, so it could use up all.
+/// The most log lines about one address. A client can vary some reasons, so it could use up all lines.
 const MOST_OF_ADDRESS: usize = 25;
 
 /// The limiter of log lines about clients that cannot be served.
