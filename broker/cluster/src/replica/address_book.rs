@@ -1,8 +1,8 @@
 //! The addresses of the other nodes, for connections between nodes.
 //!
-//! Invariant: no address is the only one. A node may have moved, or its name may be missing, so all that are
-//! known are tried in turn: first that of `--cluster`, then what the node has said itself, then what the
-//! metadata and other nodes say, and last those of `--join`.
+//! Invariant: this node never relies on a single address. A node may have moved, or its name may not resolve,
+//! so all known addresses are tried in turn: first that of `--cluster`, then the one that the node has
+//! reported itself, then those from the metadata and from other nodes, and last those of `--join`.
 //!
 //! Tested by `all_known_addresses_are_tried_and_those_of_the_command_line_first` and
 //! `nodes_that_move_one_after_the_other_are_found`.
@@ -25,12 +25,13 @@ pub struct AddressBook {
     first: Addresses,
     /// Nodes of the cluster whose numbers are unknown: those of `--join`.
     members: Vec<NodeAddress>,
-    /// What nodes have said about themselves since this start.
+    /// The addresses that nodes have reported for themselves since this start.
     introduced: RefCell<Addresses>,
     /// The addresses in the cluster's metadata.
     registered: RefCell<Addresses>,
-    /// What other nodes have said about the leader of the metadata quorum, and what the metadata log had at
-    /// the start. The last entries of that log may not be committed, and so may never get into the metadata.
+    /// The addresses that other nodes have reported for the leader of the metadata quorum, and those in the
+    /// metadata log at the start. The last entries of that log may not be committed, and so may never get
+    /// into the metadata.
     named: RefCell<Addresses>,
     /// Why the last attempt to reach a node has failed.
     failures: RefCell<BTreeMap<NodeId, String>>,
@@ -65,7 +66,7 @@ impl AddressBook {
         found
     }
 
-    /// What this node says about the leader of the metadata quorum. An IP address is better than a name:
+    /// The address that this node reports for the leader of the metadata quorum. It prefers an IP address:
     /// nodes of the first release with clusters understand no names.
     pub fn of_leader(&self, leader: NodeId) -> Option<NodeAddress> {
         let mut known = self.find(leader);
@@ -73,12 +74,12 @@ impl AddressBook {
         (best < known.len()).then(|| known.swap_remove(best))
     }
 
-    /// A node has said where it can be reached.
+    /// Notes the address that a node has reported for itself.
     pub fn introduce(&self, node: NodeId, address: &str) {
         note(&self.introduced, node, address);
     }
 
-    /// Another node, or the metadata log, names the address of this one.
+    /// Notes an address of `node` that another node or the metadata log has named.
     pub fn hear(&self, node: NodeId, address: &str) {
         note(&self.named, node, address);
     }
@@ -95,12 +96,12 @@ impl AddressBook {
         self.failures.borrow_mut().insert(node, format!("{address}: {why}"));
     }
 
-    /// The node was reached.
+    /// Forgets the last failure of a node, because it was reached.
     pub fn reached(&self, node: NodeId) {
         self.failures.borrow_mut().remove(&node);
     }
 
-    /// Where a node was sought, and why it was not found there. `None` if it was reached.
+    /// The address and the error of the last attempt to reach a node. `None` if the node was reached.
     pub fn failure(&self, node: NodeId) -> Option<String> {
         self.failures.borrow().get(&node).cloned()
     }

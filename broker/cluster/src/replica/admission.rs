@@ -25,7 +25,7 @@ pub enum NotAdmitted {
 }
 
 impl Replicas {
-    /// Decides about a node that has said who it is.
+    /// Decides whether to accept a node that has introduced itself.
     ///
     /// # Errors
     /// See [`NotAdmitted`].
@@ -83,7 +83,7 @@ impl Replicas {
         }
     }
 
-    /// Another node says that the cluster can never accept this data directory.
+    /// Handles another node's report that the cluster can never accept this data directory.
     pub(super) fn denied(&self, reason: String) {
         if let Some(log) = self.metadata_log() {
             log.denied(reason);

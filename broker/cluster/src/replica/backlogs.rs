@@ -23,7 +23,7 @@ pub async fn measure(partition: &Partition, Reader { offset, known, .. }: Reader
     }
     let end = match known.filter(|known| known.high_watermark == high_watermark) {
         Some(known) => known.end,
-        // An outage of the object store would hold up the lag of all groups.
+        // Reads only local records: an outage of the object store would delay the lag of all groups.
         None => partition.local_records_end().await,
     };
     let oldest_ms = match known.filter(|known| known.next == next).and_then(|known| known.oldest_ms) {

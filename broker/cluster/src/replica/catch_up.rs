@@ -5,9 +5,9 @@
 //! them further.
 //!
 //! Invariants:
-//! - Only what shortens the distance to the end of the log counts. So a follower catches up, however fast
-//!   producers write.
-//! - No limit holds for a follower that the high watermark waits for, nor while too few are in sync.
+//! - Only bytes that reduce the follower's lag count against the limits. So a follower catches up, however
+//!   fast producers write.
+//! - No limit applies to a follower that the high watermark waits for, nor while too few are in sync.
 //!
 //! Tested by `a_move_keeps_its_rate_and_ends_while_producers_write_faster` and
 //! `a_rate_does_not_hold_for_a_replica_that_producers_need`.
@@ -77,7 +77,7 @@ impl CatchUp {
     }
 
     fn has_room(&self) -> bool {
-        // A follower that has dropped a packet does not say so.
+        // A follower does not report a packet that it has dropped, so old packets expire.
         self.release(|packet| now() - packet.sent_at >= CATCH_UP_REPORTED_WITHIN);
         let ms = self.round_trip.get().unwrap_or_default().as_millis() as usize;
         let has_bytes = self.used.get() < CATCH_UP_BYTES + ms * CATCH_UP_BYTES_PER_MS;
@@ -92,7 +92,7 @@ impl CatchUp {
         self.rates.borrow().0.iter().map(|bucket| bucket.debt()).max().filter(|debt| !debt.is_zero())
     }
 
-    /// The read for a slot in the window has ended. `bytes` bytes were sent, up to the offset `end`.
+    /// Notes that the read for a slot in the window has ended. It sent `bytes` bytes, up to offset `end`.
     pub fn read(&self, partition: PartitionId, end: Offset, bytes: usize) {
         self.used.set(self.used.get() - FEED_BYTES + bytes);
         if bytes > 0 {
@@ -102,7 +102,7 @@ impl CatchUp {
         self.changed.notify_all();
     }
 
-    /// The follower has stored a partition up to this offset.
+    /// Notes that the follower has stored a partition up to this offset.
     #[inline]
     pub fn reported(&self, partition: PartitionId, end: Offset) {
         if self.used.get() == 0 {

@@ -70,7 +70,7 @@ async fn keep_connected(replicas: Rc<Replicas>, to: (NodeId, u32)) {
                                 replicas.denied(reason);
                             }
                         }
-                        // At another address, a refusal says nothing about the node.
+                        // Only a refusal at the last working address shows that the node's process has ended.
                         Failure::Io(error)
                             if error.kind() == io::ErrorKind::ConnectionRefused
                                 && last.as_ref() == Some(address) =>
@@ -133,7 +133,7 @@ async fn connect(
     stream.send(vec![hello(INTRODUCED).into(), introduction.into()]).await?;
     let reception = match read_opening(&stream).await? {
         Opening::Reception(reception) => reception,
-        // Only a node of the first release with clusters answers so: it does not know this `Hello`.
+        // Only a node of the first release with clusters sends this: it does not know this `Hello`.
         Opening::Packet(Packet::Refused { .. }) => {
             let stream = Stream::connect(address, replicas.security.connector()).await?;
             stream.send(vec![hello(VERSION).into()]).await?;
@@ -185,8 +185,8 @@ pub async fn accept(replicas: Rc<Replicas>, stream: Stream, other: OtherNode) {
     serve(&replicas, &session, stream).await;
 }
 
-/// The answer to a node that has connected. A node of the first release with clusters, which has not said
-/// its address, gets one that it understands.
+/// The answer to a node that has connected. A node of the first release with clusters, which has sent no
+/// address, gets an answer that it understands.
 pub fn answer_to(other: &OtherNode, me: Voter, history: &History, denial: Option<Denial>) -> Opening {
     if other.address.is_some() {
         let newest = levels::newest();

@@ -31,13 +31,14 @@ impl Replicas {
     }
 
     /// The leader epoch since which this process has been in sync. Without contact to the metadata quorum, it
-    /// may have been removed from the in-sync set. It learns that, unless a restored node has forgotten it.
+    /// may have been removed from the in-sync set. It learns of that later, unless a node that was restored
+    /// from a snapshot has forgotten the removal.
     pub(super) fn in_sync_since(&self, replica: &Replica) -> Option<Epoch> {
         let (epoch, unseen_starts) = replica.in_sync_since.get()?;
         (unseen_starts == self.liveness.unseen_starts() || mutant("cut-off-leader-vouches")).then_some(epoch)
     }
 
-    /// A session begins. Notes if the other node has started again while this one had no contact.
+    /// Called when a session begins. Notes if the other node has restarted while this one had no contact.
     pub(super) fn note_start(&self, session: &Session) {
         let is_known =
             self.registered_start(session.peer).is_none_or(|start| start.is(session.history.present()));

@@ -93,7 +93,7 @@ impl Replicas {
         }
     }
 
-    /// The leader has answered an attachment.
+    /// Handles the leader's answer to a request to attach.
     pub(super) fn answered(self: &Rc<Self>, id: PartitionId, attachment: Attachment, answer: Answer) {
         let Some(replica) = self.roles.replica(id) else { return };
         let (next, vouched) = {
@@ -140,7 +140,7 @@ impl Replicas {
                 let boundary = replica.partition.check_boundary(to).await;
                 let is_inside = matches!(boundary, Err(CutError::InsideBatch { .. }));
                 if is_inside || replica.partition.may_be_compacted_after(to) {
-                    // Records that the leader lacks have replaced others, so a cut does not bring those back.
+                    // Compaction may have replaced records with ones the leader lacks. A cut cannot undo it.
                     return this.rebuild(&replica);
                 }
             }
@@ -269,7 +269,7 @@ impl Replicas {
             replica.detach(now() + DISK_RETRY_AFTER);
             return self.watchlist.watch(replica);
         }
-        // On a full disk, the segments below the leader's start may have to go before there is space.
+        // First take the leader's start: on a full disk, only removing the segments below it may free space.
         self.heard_from_leader(replica, attachment, (high_watermark, start));
         for batch in split_batches(payload) {
             let Ok((header, bytes)) = batch else {
@@ -311,14 +311,14 @@ impl Replicas {
     ) {
         let Role::Follows(follows) = &mut *replica.role.borrow_mut() else { return };
         follows.follower.heard(attachment, high_watermark, start, replica.ends());
-        // Each node removes the entries of the metadata log that it has applied itself.
+        // The metadata log ignores the leader's start: each node removes the entries that it has applied.
         let partition = &replica.partition;
         if follows.follower.start() > partition.disk_start() && partition.id() != METADATA_PARTITION {
             self.follow_start(partition, follows.follower.start());
         }
     }
 
-    /// Returns false if the attachment has ended.
+    /// Appends one batch of the leader. Returns false if the attachment has ended.
     async fn append_batch(
         self: &Rc<Self>,
         replica: &Rc<Replica>,
@@ -361,7 +361,7 @@ impl Replicas {
                     }
                     return true;
                 }
-                // The metadata log may come through the same connection, with the deletion of a topic.
+                // Do not wait here: this connection may carry the deletion of a topic, which frees space.
                 Err(AppendError::Full | AppendError::DiskFull) if self.store.health() == Health::DiskFull => {
                     reached("follower waits for space");
                     if let Some(log) = self.quorum_for(partition.id()) {

@@ -56,14 +56,14 @@ impl Replicas {
         }
     }
 
-    /// Another node leads a log, so the batches that wait for it are refused now.
+    /// Ends the hold of a log that another node leads now. The batches that wait for it are refused.
     pub(super) fn end_hold(&self, id: PartitionId) {
         if self.holds.release(id) {
             self.store.end_waits_for_room();
         }
     }
 
-    /// Whether a batch must wait until another node leads. After a refusal now, its client would find no
+    /// Whether a batch must wait until another node leads. If it were refused now, its client would find no
     /// other leader, and pause. A partition that no other node can lead is served until the end.
     pub fn holds_back(&self, partition: &Partition) -> bool {
         self.holds.is_held(partition.id()) && self.has_other_leader(partition.id())
@@ -74,7 +74,7 @@ impl Replicas {
         self.sessions.longest_round_trip()
     }
 
-    /// For how long a node that is fenced has been so, as far as this start has seen it.
+    /// For how long a node has been fenced, counted at most from the start of this shard.
     pub fn fenced_for(&self, node: NodeId) -> Duration {
         self.liveness.fenced_for(node)
     }

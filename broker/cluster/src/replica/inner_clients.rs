@@ -21,7 +21,7 @@ const REGISTRY: &str = "registry";
 /// Stands for [`Proof::Gateway`] in the same field.
 const GATEWAY: &str = "gateway";
 
-/// The way to another node.
+/// How to connect to another node.
 pub struct Route {
     /// The addresses of the node, the most probable one first.
     pub addresses: Vec<SocketAddr>,
@@ -46,7 +46,7 @@ pub fn opening_for(caller: &Caller) -> Opening {
 }
 
 impl Replicas {
-    /// The way to a node, for a connection that begins with `opening`.
+    /// The route to a node, for a connection that begins with `opening`.
     #[boxed]
     pub async fn route_to(&self, to: NodeId, opening: &Opening) -> Route {
         let mut addresses = Vec::new();

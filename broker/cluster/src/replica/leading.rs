@@ -65,7 +65,7 @@ impl Replicas {
         !self.liveness.has_contact() && !leads.leader.is_only_candidate()
     }
 
-    /// Whether this node hears the metadata quorum.
+    /// Whether this node has contact with the metadata quorum.
     pub fn has_contact(&self) -> bool {
         self.liveness.has_contact()
     }
@@ -83,12 +83,12 @@ impl Replicas {
         Some(known.isr.union(&known.elr).copied().collect())
     }
 
-    /// Whether this node is about to leave the partition to another leader, because its own log is corrupt.
+    /// Whether this node is about to hand the partition to another leader, because its own log is corrupt.
     pub fn gives_up(&self, partition: &Partition) -> bool {
         partition.quarantined().is_some() && self.has_other_leader(partition.id())
     }
 
-    /// Notes whether this node hears the metadata quorum.
+    /// Notes whether this node has contact with the metadata quorum.
     pub fn set_contact(&self, has_contact: bool) {
         self.liveness.set_contact(has_contact);
     }
@@ -109,7 +109,7 @@ impl Replicas {
     /// because the disk of this one is full.
     ///
     /// # Errors
-    /// If not. Nothing may be appended then.
+    /// Why nothing may be appended now.
     pub fn admit(self: &Rc<Self>, partition: &Partition) -> Result<(), NotAdmitted> {
         self.take_due_role(partition.id());
         let replica = self.roles.replica(partition.id()).ok_or(NotAdmitted::NotLeader)?;
@@ -121,7 +121,7 @@ impl Replicas {
         }
     }
 
-    /// This node has refused a request for a partition, and may accept the next one.
+    /// Notes that this node has refused a request for a partition, and may accept the next one.
     pub fn note_refusal(&self, id: PartitionId) {
         if let Some(replica) = self.roles.replica(id) {
             replica.refused_at.set(Some(now()));
@@ -134,7 +134,7 @@ impl Replicas {
         refused_at.is_some_and(|at| now() - at < SENT_AGAIN_WITHIN)
     }
 
-    /// This node has appended a batch as the leader. Its producer waits for `ack`.
+    /// Call this after this node has appended a batch as the leader. The producer waits for `ack`.
     pub fn appended(&self, partition: &Partition, ack: Ack) {
         let Some(replica) = self.roles.replica(partition.id()) else { return };
         if let Role::Leads(leads) = &mut *replica.role.borrow_mut() {
@@ -165,13 +165,13 @@ impl Replicas {
         self.as_leader(partition, |leads| leads.leader.needs_follower(node)).unwrap_or(false)
     }
 
-    /// Whether a batch that is not in this log is in none that may replace it.
+    /// Whether all in-sync replicas have attached. Then no next leader has a batch that this log lacks.
     pub fn has_compared_logs(&self, partition: &Partition) -> bool {
         self.as_leader(partition, |leads| leads.leader.has_compared_logs()).unwrap_or(false)
     }
 
-    /// How far the records of a partition are committed: on the disks, and in the memories. `None` if this
-    /// node does not lead it.
+    /// How far the records of a partition are committed, on disk and in memory. `None` if this node does not
+    /// lead it.
     pub fn watermarks(&self, partition: &Partition) -> Option<Ends> {
         self.as_leader(partition, |leads| leads.leader.watermarks())
     }
@@ -294,7 +294,7 @@ impl Replicas {
         cluster.nodes.get(&peer.node).is_some_and(|known| known.info.data != peer.data && !known.is_fenced)
     }
 
-    /// A follower has reported its ends.
+    /// Handles a follower's report of its log ends.
     pub(super) fn follower_stored(
         &self,
         session: &Rc<Session>,

@@ -14,7 +14,7 @@ use ringlog_replication::quorum::voter::{NodeId, Voter};
 
 /// What one shard knows about whether the other nodes run.
 pub(super) struct Liveness {
-    /// Has the clock that leaves out the pauses of this core.
+    /// Provides the clock that excludes the pauses of this core.
     health: Rc<NodeHealth>,
     started_at: Instant,
     /// When each node last sent anything to this shard.
@@ -52,7 +52,7 @@ impl Liveness {
         }
     }
 
-    /// A node has sent something to this shard.
+    /// Notes that a node has sent something to this shard.
     #[inline]
     pub(super) fn note_heard(&self, node: Voter, at: Instant) {
         self.heard_at.borrow_mut().insert(node, at);
@@ -72,13 +72,13 @@ impl Liveness {
         ended.map(|(peer, _)| peer).collect()
     }
 
-    /// A follower has asked for a log of this shard, or has stored a part of one.
+    /// Notes that a follower has asked for a log of this shard, or has stored a part of one.
     #[inline]
     pub(super) fn note_work(&self, node: NodeId, at: Instant) {
         self.worked_at.borrow_mut().insert(node, at);
     }
 
-    /// For how long a follower has done neither. If it never has, the time counts from `led_since`.
+    /// The time since a follower last asked for a log or stored records, or else since `led_since`.
     pub(super) fn idle_for(&self, node: NodeId, led_since: Instant) -> Duration {
         self.health.attention.since(self.worked_at.borrow().get(&node).copied().unwrap_or(led_since))
     }
@@ -136,7 +136,7 @@ impl Liveness {
         self.unfenced_at.borrow().get(&node).is_some_and(|at| self.health.attention.since(*at) < BACK_WITHIN)
     }
 
-    /// Whether this node hears the metadata quorum. If not, other nodes may lead its partitions.
+    /// Whether this node has contact with the metadata quorum. If not, other nodes may lead its partitions.
     #[inline]
     pub(super) fn has_contact(&self) -> bool {
         self.has_contact.get()
@@ -151,7 +151,7 @@ impl Liveness {
         self.unseen_starts.get()
     }
 
-    /// A node has connected with a start that the metadata here lacks. That counts only without contact.
+    /// Counts a connection from a start that the local metadata lacks, if this node has no contact.
     pub(super) fn note_unknown_start(&self) {
         if !self.has_contact() {
             self.unseen_starts.set(self.unseen_starts.get() + 1);

@@ -1,4 +1,4 @@
-//! Lets the log of a follower begin where that of its leader does.
+//! Moves the start offset of a follower's log to that of its leader.
 //!
 //! A log can only begin at an offset that is in its segments. Records that a client has deleted may still be
 //! in memory, so those are flushed first. Otherwise follower fetching and the next leader would serve them
@@ -28,7 +28,7 @@ type Follower = (PartitionId, NodeId);
 
 impl Replicas {
     /// Sends the starts of these logs to their followers, and waits for those in sync. Returns the logs for
-    /// which one has not answered in time, or before this node has stopped to lead.
+    /// which a follower has not answered in time, or not before this node has lost the leadership.
     #[boxed]
     pub async fn confirm_starts(self: &Rc<Self>, logs: Vec<Rc<Partition>>) -> BTreeSet<PartitionId> {
         let until = now() + START_CONFIRMED_WITHIN;
@@ -81,7 +81,7 @@ impl Replicas {
         all
     }
 
-    /// The leader begins later than this follower.
+    /// Moves the start of this follower's log to the leader's later start.
     #[cold]
     pub(super) fn follow_start(self: &Rc<Self>, partition: &Partition, start: i64) {
         partition.advance_start(start);

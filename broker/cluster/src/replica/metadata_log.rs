@@ -11,11 +11,11 @@ use ringlog_storage::PartitionId;
 
 use super::session::Session;
 
-/// The partition with that log.
+/// The partition of the metadata log.
 pub const METADATA_PARTITION: PartitionId = PartitionId { topic: METADATA_TOPIC_ID, partition: 0 };
 
-/// Shard 0 of another node, for the metadata quorum alone. What keeps the cluster alive has a connection of
-/// its own, so it does not wait for the records of thousands of partitions.
+/// Stands for shard 0 of another node, in a connection only for the metadata quorum. So the packets that keep
+/// the cluster alive do not wait for the records of thousands of partitions.
 pub const METADATA_LANE: u32 = u32::MAX;
 
 /// The metadata quorum, as the replicas use it.

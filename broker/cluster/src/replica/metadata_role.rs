@@ -1,5 +1,5 @@
-//! The role of this node for the metadata log. It comes from the quorum and not from the metadata, and the
-//! quorum says how far the log is committed. Everything else is as for any other partition.
+//! The role of this node for the metadata log. The role comes from the quorum and not from the metadata, and
+//! the quorum decides how far the log is committed. Everything else is as for any other partition.
 
 use std::rc::Rc;
 
@@ -35,7 +35,7 @@ impl Replicas {
         );
     }
 
-    /// Another node leads the metadata quorum.
+    /// Follows another node that leads the metadata quorum.
     pub fn follow_metadata(self: &Rc<Self>, leader: NodeId, epoch: Epoch) {
         self.note_in_sync(&self.metadata_replica(), Some(epoch));
         self.follow(&self.metadata_replica(), leader, (epoch, 0), Level::Disk);
@@ -59,7 +59,7 @@ impl Replicas {
         self.attach(&replica);
     }
 
-    /// The metadata quorum has no leader.
+    /// Ends the role for the metadata log, because the quorum has no leader.
     pub fn leave_metadata(&self) {
         self.end_role(&self.metadata_replica());
     }

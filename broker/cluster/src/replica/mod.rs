@@ -1,5 +1,5 @@
 //! Replicas of partitions on several nodes: the connections between nodes, and the role of this node for each
-//! partition. The rules are in the crate `replication`; this folder connects them to sockets and to the
+//! partition. The rules are in the crate `replication`; this module connects them to sockets and to the
 //! storage. It knows no clients.
 //!
 //! A batch with followers: enough replicas are in sync (`Replicas::admit`) → the leader's log → `feed` sends

@@ -24,7 +24,7 @@ impl Replicas {
         limits.filter_map(|(key, rate)| Some(self.security.move_buckets.by_key(key, rate?))).collect()
     }
 
-    /// How many nodes lead partitions that a node lacks. One walk serves all sessions of this shard.
+    /// How many nodes lead partitions that a node lacks. The count is shared by all sessions of this shard.
     async fn senders_to(&self, to: NodeId) -> usize {
         if self.senders.borrow().1.is_none_or(|at| now() - at >= MOVES_CHECKED_EVERY) {
             self.senders.borrow_mut().1 = Some(now());

@@ -1,4 +1,4 @@
-//! Sends and receives what nodes say about their health.
+//! Sends and receives the health reports of nodes.
 
 use std::rc::Rc;
 

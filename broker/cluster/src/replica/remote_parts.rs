@@ -49,7 +49,7 @@ impl Replicas {
             replica.partition.follow_remote_part(part);
             replica.partition.learn_producers(&packet.producers);
             if self.store.has_urgent_remote_parts() {
-                // After an error, the next batch tries it again.
+                // After an error, the next batch causes another attempt.
                 let store = self.store.clone();
                 spawn(async move { drop(store.store_remote_parts().await) }).detach();
             }

@@ -49,7 +49,7 @@ use super::watchlist::Watchlist;
 pub struct Replicas {
     pub(super) security: Arc<NodeSecurity>,
     pub(super) identity: Identity,
-    /// What this node says about itself to the others.
+    /// How this node introduces itself to the others.
     pub(super) introduction: Introduction,
     pub(super) store: Store,
     pub(super) addresses: AddressBook,
@@ -162,7 +162,7 @@ impl Replicas {
         self.health.attention.since(self.heard_at(node))
     }
 
-    /// More of the log is on stable storage here.
+    /// Called when more of a log is on stable storage on this node.
     pub fn stored(&self, partition: &Partition) {
         let Some(replica) = self.roles.replica(partition.id()) else { return };
         match &mut *replica.role.borrow_mut() {
@@ -296,7 +296,7 @@ impl Replicas {
         let exists = |(node, shard): &(NodeId, u32)| match cluster.nodes.get(node) {
             Some(known) => *shard < known.info.shards || *shard == METADATA_LANE,
             // Before its registration, this shard knows no node. And the leader of the quorum may have joined
-            // while this node was away: only that leader's log says so.
+            // while this node was down: only that leader's log shows that.
             None => cluster.nodes.is_empty() || metadata_leader == Some(*node),
         };
         let needed = self.sessions.retain_needed(exists);
@@ -311,7 +311,7 @@ impl Replicas {
         self.session_to(node, METADATA_PARTITION)
     }
 
-    /// A session to another node begins.
+    /// Called when a session to another node begins.
     pub fn connected(&self, to: (NodeId, u32), session: &Rc<Session>) {
         self.sessions.add_outbound(to, session);
         self.liveness.note_heard(session.peer, now());
@@ -331,7 +331,7 @@ impl Replicas {
         }
     }
 
-    /// Nothing accepts connections at the address of a node. If it sends nothing either, its process has
+    /// Called when a node's address refuses connections. If the node sends nothing either, its process has
     /// ended, and other nodes need not wait until it has been silent for long.
     pub fn refused_connection(&self, node: NodeId) {
         for peer in self.liveness.take_ended(node) {
@@ -342,7 +342,7 @@ impl Replicas {
         }
     }
 
-    /// A session has ended: so have all its attachments, of both sides.
+    /// Ends all attachments of a session that has ended, as leader and as follower.
     pub async fn disconnected(&self, session: &Rc<Session>) {
         let opened = self.sessions.remove(session);
         self.roles.drop_early(session);
@@ -378,7 +378,7 @@ impl Replicas {
         self.health.attention.elapsed().as_millis() as u64 + MAX_SILENCE_MS + 1
     }
 
-    /// An earlier moment on that clock.
+    /// Converts an earlier moment to the clock of `now_ms`.
     pub(super) fn ms_of(&self, at: Instant) -> u64 {
         self.now_ms().saturating_sub(self.health.attention.since(at).as_millis() as u64)
     }

@@ -26,7 +26,7 @@ impl AddAssign for FollowerLag {
 }
 
 impl Replicas {
-    /// What has happened since the start.
+    /// The counts of elections, changes of in-sync sets and doubtful cuts since the start.
     pub fn changes(&self) -> Changes {
         *self.changes.borrow()
     }

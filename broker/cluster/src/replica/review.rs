@@ -1,8 +1,8 @@
-//! What this shard has to look at again after some time: leaders whose followers lag, and followers that have
+//! What this shard has to check again after some time: leaders whose followers lag, and followers that have
 //! to ask their leader again.
 //!
-//! A hundred thousand quiet partitions must not cost anything. So only those are looked at where something is
-//! open, and those that an event concerns.
+//! A hundred thousand idle partitions must not cost anything. So a review checks only those with pending
+//! work, and those that an event concerns.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -51,7 +51,7 @@ impl Replicas {
         }
     }
 
-    /// Looks at a replica. Returns whether the next review must do that too.
+    /// Reviews a replica. Returns whether the next review must check it too.
     fn must_stay_watched(self: &Rc<Self>, replica: &Rc<Replica>, unreached: &mut BTreeSet<NodeId>) -> bool {
         let id = replica.partition.id();
         if id != METADATA_PARTITION && self.roles.is_due(id) {
@@ -82,7 +82,7 @@ impl Replicas {
         let all = roles
             .iter_mut()
             .map(|role| if let Role::Leads(leads) = &mut **role { Some(leads) } else { None });
-        // Without the view of one log, a replica that lacks its records could join.
+        // All logs must have a leader's state. Otherwise a replica that lacks the records of one could join.
         let Some(mut all) = all.collect::<Option<Vec<_>>>().filter(|all| !all.is_empty()) else { return };
         let before = Vec::from_iter(all.iter().map(|leads| leads.leader.watermarks()));
         if !logs[0].is_proposing.get() && !self.awaits_followers(&logs, &all) {
@@ -169,8 +169,8 @@ impl Replicas {
         })
     }
 
-    /// The metadata quorum has decided about a change of an in-sync set. If it has accepted the change, this
-    /// shard has the new set already.
+    /// Handles the quorum's decision about a change of an in-sync set. If the quorum has accepted the change,
+    /// this shard has the new set already.
     fn in_sync_decided(&self, id: PartitionId, proposal: &Proposal, decision: Decision) {
         for replica in self.logs_of(id) {
             replica.is_proposing.set(false);

@@ -27,9 +27,9 @@ pub struct Replica {
     /// The metadata quorum has not decided about the last proposal of this leader. Only the log of records
     /// proposes.
     pub is_proposing: Cell<bool>,
-    /// The next review looks at this replica.
+    /// The next review checks this replica.
     pub is_watched: Cell<bool>,
-    /// The timer for stalled followers looks at this replica.
+    /// The timer for stalled followers checks this replica.
     pub is_timed: Cell<bool>,
     /// When this node has last refused a request that its client may send again.
     pub refused_at: Cell<Option<Instant>>,
@@ -65,7 +65,7 @@ pub struct Leads {
     pub since: Instant,
     /// Since when the leader commits nothing for lack of followers, although an eligible one runs.
     pub alone_since: Option<Instant>,
-    /// The followers at which consumers read, and when each has last said so.
+    /// The followers at which consumers read, and when each has last reported that.
     pub with_readers: Vec<(NodeId, Instant)>,
 }
 
@@ -93,7 +93,7 @@ impl Follows {
         self.leader == node && (matches!(self.asking, Asking::After(_)) || self.asking.is_due())
     }
 
-    /// The attachment has ended. The follower asks again from `after` on.
+    /// Ends the attachment. The follower asks again from `after` on.
     pub fn detach(&mut self, after: Instant) {
         self.follower.detach();
         self.readers_noted = None;
@@ -101,7 +101,7 @@ impl Follows {
     }
 }
 
-/// A follower wants the log of a partition.
+/// A follower's request for the log of a partition.
 pub struct AttachRequest {
     /// The session of the request.
     pub session: Rc<Session>,
@@ -109,17 +109,17 @@ pub struct AttachRequest {
     pub attachment: Attachment,
     /// The leader epoch that the follower knows.
     pub leader_epoch: Epoch,
-    /// The log.
+    /// The state of the follower's log.
     pub log: LogState,
 }
 
-/// How far a follower is with its request for the leader's log.
+/// The state of a follower's request for the leader's log.
 pub enum Asking {
     /// The follower asks at this time or later.
     After(Instant),
     /// The request waits until the session has room.
     Queued(Rc<Session>),
-    /// The leader has not answered. Another request would only make its work longer.
+    /// The leader has not answered yet. Another request would only add to its work.
     Sent(Rc<Session>),
 }
 

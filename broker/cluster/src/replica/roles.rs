@@ -22,7 +22,7 @@ use super::steps;
 use super::turn::Turn;
 
 impl Replicas {
-    /// This node has applied its registration: takes over the state of the cluster, and every role in it.
+    /// Takes over the state of the cluster and every role in it, once this node has applied its registration.
     #[boxed]
     pub async fn install(self: &Rc<Self>, cluster: Cluster) {
         self.addresses.learn(&cluster);
@@ -64,7 +64,7 @@ impl Replicas {
         }
     }
 
-    /// A topic has other settings, or this node has created more of its replicas.
+    /// Called when a topic's settings have changed, or this node has created more of its replicas.
     pub async fn topic_changed(self: &Rc<Self>, topic: TopicId) {
         let ids: Vec<_> = self.cluster().partitions_of(topic).map(|(id, _)| id).collect();
         self.roles_changed(ids).await;
@@ -85,9 +85,10 @@ impl Replicas {
         self.watchlist.watch_all();
     }
 
-    /// The metadata has another role for this node, or another in-sync set. After the failure of a node,
-    /// that concerns thousands of partitions, so [`Replicas::take_roles`] follows between other tasks. Only a
-    /// role that ends for good ends now: the files of the partition may be removed when this returns.
+    /// Notes that this node's role or the in-sync set has changed in the metadata. After the failure of a
+    /// node, that concerns thousands of partitions, so [`Replicas::take_roles`] does the work between other
+    /// tasks. Only a role that ends permanently ends now: the partition's files may be removed when this
+    /// returns.
     fn role_changed(self: &Rc<Self>, id: state::PartitionId) {
         if owner(id.topic, id.index, self.cores.count()) != self.cores.own() {
             return;
@@ -211,7 +212,7 @@ impl Replicas {
             for session in leads.sessions.extract_if(.., removed) {
                 session.cursors.borrow_mut().remove(&replica.partition.id());
             }
-            // A backlog that waits for its rate may be needed now.
+            // A throttled backlog may be needed now.
             for session in leads.sessions.iter().filter(|one| one.has_backlog(replica.partition.id())) {
                 session.enqueue(replica.partition.id());
             }
@@ -315,7 +316,7 @@ impl Replicas {
         self.roles.take_deposed(partition.id())
     }
 
-    /// Another process has the number of this node. The roles of that number are not those of this process.
+    /// Ends all roles if another process has taken this node's number, because they belong to that process.
     fn end_roles_if_replaced(&self) {
         if self.is_member() {
             return;
@@ -323,7 +324,7 @@ impl Replicas {
         self.roles.of_topics(|_| true).iter().for_each(|replica| self.end_role(replica));
     }
 
-    /// A replica has lost records. Its session ends, so that only reports from a new attachment count.
+    /// Ends the session of a replica that has lost records, so that only reports from a new attachment count.
     fn forget_progress(&self, id: PartitionId, node: NodeId) {
         for replica in self.logs_of(id) {
             let Role::Leads(leads) = &mut *replica.role.borrow_mut() else { continue };

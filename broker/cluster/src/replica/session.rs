@@ -26,7 +26,7 @@ use ringlog_storage::PartitionId;
 
 use super::catch_up::CatchUp;
 
-/// How far a follower was sent the log of one partition.
+/// How much of one partition's log was sent to a follower.
 pub struct Cursor {
     /// The follower's attachment.
     pub attachment: Attachment,
@@ -73,7 +73,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// A session with this node.
+    /// Creates a session with the node `other`.
     pub fn new(other: OtherNode) -> Rc<Session> {
         let OtherNode { voter: peer, history, newest, .. } = other;
         Rc::new(Session {
@@ -90,7 +90,7 @@ impl Session {
         })
     }
 
-    /// The other node has sent something.
+    /// Notes that the other node has sent something.
     pub fn heard(&self) {
         self.heard_at.set(now());
     }
@@ -132,7 +132,7 @@ impl Session {
         self.outbox.push_pieces(batches);
     }
 
-    /// Producers wait until the follower has the log up to `end` in memory.
+    /// Notes that producers wait until the follower has the log up to `end` in memory.
     pub fn await_in_memory(&self, partition: PartitionId, end: i64) {
         if let Some(cursor) = self.cursors.borrow_mut().get_mut(&partition) {
             cursor.awaited_end = end;
@@ -144,7 +144,7 @@ impl Session {
         self.cursors.borrow().get(&partition).is_some_and(|cursor| cursor.backlog > 0)
     }
 
-    /// There is something to send for a partition.
+    /// Queues a partition that has something to send.
     pub fn enqueue(&self, partition: PartitionId) {
         let mut cursors = self.cursors.borrow_mut();
         let Some(cursor) = cursors.get_mut(&partition).filter(|cursor| !cursor.is_queued) else { return };
@@ -153,7 +153,7 @@ impl Session {
         self.queued.notify_all();
     }
 
-    /// This node wants the log of a partition.
+    /// Queues this node's request for the log of a partition.
     pub fn enqueue_request(&self, partition: PartitionId) {
         self.queue.borrow_mut().push_back(Next::Request(partition));
         self.queued.notify_all();

@@ -28,7 +28,7 @@ impl Replicas {
             let due = now() + pause;
             sleep(pause).await;
             if now() - due > 2 * TICK {
-                // This core has stalled itself. The reports that it has missed are in its sockets.
+                // This core has stalled itself, so it first reads the reports that wait in its sockets.
                 sleep(TICK).await;
             }
         }

@@ -22,7 +22,7 @@ pub(super) struct Stalls {
     usual: RefCell<BTreeMap<NodeId, UsualDelay>>,
     /// When a stall of each node was last logged.
     logged_ms: RefCell<BTreeMap<NodeId, u64>>,
-    /// The replicas whose acknowledgements have waited for one follower since the timer last looked.
+    /// The replicas whose acknowledgements have waited for one follower since the timer last checked.
     pub timed: RefCell<Vec<Rc<Replica>>>,
     pub arrived: Notify,
 }
@@ -79,7 +79,7 @@ impl Stalls {
         }
     }
 
-    /// The timer looks at this replica next time.
+    /// Adds a replica to those that the timer checks next.
     pub(super) fn time(&self, replica: &Rc<Replica>) {
         if !replica.is_timed.replace(true) {
             self.timed.borrow_mut().push(Rc::clone(replica));

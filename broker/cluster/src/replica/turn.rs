@@ -1,5 +1,5 @@
-//! Keeps the turns of a task short. A core has one thread, and everything else waits for the end of the turn,
-//! also the heartbeats for other nodes.
+//! Keeps the turns of a task short. A core has one thread, so all other tasks wait for the end of a turn,
+//! including the heartbeats for other nodes.
 
 use ringlog_reactor::yield_now;
 

@@ -1,4 +1,4 @@
-//! The replicas that the next review looks at: see `review.rs`.
+//! The replicas that the next review checks: see `review.rs`.
 //!
 //! Invariant: a replica with `is_watched` waits for a review, and only once. If time alone can change
 //! something in a replica, then it is watched, at the latest when its turn comes: see [`REVIEWS_FOR_ALL`].
@@ -15,24 +15,24 @@ use super::role_table::RoleTable;
 /// this many reviews cover all of them.
 const REVIEWS_FOR_ALL: usize = 20;
 
-/// The replicas that the next review looks at.
+/// The replicas that the next review checks.
 #[derive(Default)]
 pub(super) struct Watchlist {
     watched: RefCell<Vec<Rc<Replica>>>,
     watches_all: Cell<bool>,
-    /// The last replica that a review has looked at without any event.
+    /// The last replica that a review has checked in turn, without an event.
     last_in_turn: Cell<Option<PartitionId>>,
 }
 
 impl Watchlist {
-    /// The next review looks at this replica.
+    /// Adds a replica to the next review.
     pub(super) fn watch(&self, replica: &Rc<Replica>) {
         if !replica.is_watched.replace(true) {
             self.watched.borrow_mut().push(Rc::clone(replica));
         }
     }
 
-    /// The next review looks at all replicas, because the state of a node has changed.
+    /// Adds all replicas to the next review, because the state of a node has changed.
     pub(super) fn watch_all(&self) {
         self.watches_all.set(true);
     }
