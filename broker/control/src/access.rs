@@ -12,7 +12,7 @@ use ringlog_security::access::{Access, Entries};
 static READER: Workers = Workers::new("access", 1);
 const FEW_ENTRIES: usize = 50;
 
-/// Returns when each core decides by these entries.
+/// Sends these entries to all cores, and waits until each core uses them.
 pub async fn publish_access(cores: &Cores, entries: Entries) {
     let is_quick = entries.len() <= FEW_ENTRIES;
     let entries = Arc::new(entries);

@@ -30,7 +30,7 @@ use crate::local_topics::{self, WantedTopic};
 use crate::log_entries::{Entry, entries_aside};
 use crate::quorum::Quorum;
 
-/// What entries that were applied to the cluster mean for this node.
+/// What this node must do because of the entries that were applied to the cluster's state.
 #[derive(Default)]
 struct Effects {
     /// The commands that were not refused.
@@ -280,7 +280,7 @@ impl Quorum {
         assert!(self.standing.is_registered() || self.is_current(), "topics change after the registration");
         let of = |topic: &TopicId| WantedTopic::of(&self.cluster(), *topic, self.me().node);
         let wanted: Vec<WantedTopic> = topics.iter().filter_map(of).collect();
-        // If the new ones cannot be created together, each is tried alone.
+        // If the new topics cannot be created together, each is tried alone.
         let _ = WantedTopic::create_new(&wanted, &self.parts.controller).await;
         self.not_created.borrow_mut().retain(|topic, _| self.cluster().topics.contains_key(topic));
         for wanted in wanted {
@@ -292,7 +292,8 @@ impl Quorum {
         }
     }
 
-    /// The files are removed in the background. Meanwhile this node may be elected for other partitions.
+    /// Removes the topics and partitions that this node must not have. Their files are removed in the
+    /// background, and this node may be elected for other partitions meanwhile.
     async fn remove_surplus(&self, topics: &BTreeSet<TopicId>) {
         assert!(self.standing.is_registered() || self.is_current(), "topics change after the registration");
         let mut deleted = Vec::new();

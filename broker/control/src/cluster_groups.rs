@@ -29,7 +29,7 @@ impl Quorum {
     ) -> Result<(), E> {
         self.require(levels::QUEUES, "queues need").await?;
         let until = now() + DECIDED_WITHIN;
-        // In an old state, a change could seem to be made already.
+        // With an outdated state, the change could seem to be made already.
         self.catch_up().await;
         loop {
             let seen = self.cluster().groups.get(name).cloned().unwrap_or_default();
@@ -78,7 +78,7 @@ impl Quorum {
         bytes_of(cluster.groups.iter().map(|(name, group)| (&**name, &**group)), &cluster.settings.0)
     }
 
-    /// Changes entries of gateways. False: the keys of `seen` have other values.
+    /// Changes entries of gateways. Returns false if the keys of `seen` have other values now.
     pub(crate) async fn replace_entries(
         &self,
         seen: SettingChanges,

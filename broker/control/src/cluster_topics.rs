@@ -35,11 +35,11 @@ impl Quorum {
     pub async fn create_topics(&self, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
         let mut names = Vec::new();
         let mut commands = Vec::new();
-        // Each topic is placed as if those before it were there. Otherwise one node would lead all of them.
+        // Each topic is placed as if the earlier ones existed. Otherwise one node would lead all of them.
         let mut planned: Option<Cluster> = None;
         let count = requests.len();
         for request in requests {
-            // Other tasks go on while many topics are planned.
+            // Lets other tasks run while many topics are planned.
             yield_now().await;
             let name = request.name.clone();
             let create = self.plan_topic(request, planned.as_ref()).await;
@@ -57,7 +57,7 @@ impl Quorum {
             let decision = decisions.next().expect("there is one for each command");
             QuorumError::check(decision).map_err(|error| about(error, &name))?;
             let cluster = self.cluster();
-            // Another request may have deleted it since.
+            // Another request may have deleted the topic since.
             let (id, topic) = find_topic(&cluster, &name)?;
             Ok(Arc::new(describe(&cluster, id, topic)))
         };
@@ -158,7 +158,7 @@ impl Quorum {
             }
             let settings = settings_for(&self.cluster(), config, replicas);
             match self.change(Command::AlterTopic { topic, seen, settings }).await {
-                // This node has not seen another change yet.
+                // This node has not applied a concurrent change yet.
                 Err(QuorumError::Refused(Refusal::StaleSettings)) => sleep(PEER_RETRY_AFTER).await,
                 Ok(()) if changes_racks => {
                     let moves = order_by_racks(&self.cluster(), topic);
@@ -194,10 +194,10 @@ impl Quorum {
         loop {
             let mut places = Vec::new();
             let mut commands = Vec::new();
-            // Each is placed as if those before it were there, as in [`Quorum::create_topics`].
+            // Each is placed as if the earlier ones existed, as in [`Quorum::create_topics`].
             let mut planned = self.cluster().clone();
             for place in (0..wanted.len()).filter(|place| results[*place].is_none()).collect::<Vec<_>>() {
-                // Other tasks go on while many topics are planned.
+                // Lets other tasks run while many topics are planned.
                 yield_now().await;
                 match plan_growth(&planned, &wanted[place]) {
                     Ok(grow) => {
@@ -210,7 +210,7 @@ impl Quorum {
             }
             for (place, decision) in places.into_iter().zip(self.change_all(&commands).await) {
                 results[place] = match QuorumError::check(decision) {
-                    // This node has not seen another change yet.
+                    // This node has not applied a concurrent change yet.
                     Err(QuorumError::Refused(Refusal::StaleSettings)) => None,
                     changed => Some(changed.map_err(|error| about(error, &wanted[place].name))),
                 };

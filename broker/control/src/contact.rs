@@ -1,13 +1,13 @@
 //! Notices when this node may have been fenced without learning of it.
 //!
 //! A node that the leader of the metadata quorum does not hear is fenced after [`FENCED_AFTER`], and other
-//! nodes lead its partitions. So a node that hears no leader for that long must send its clients away.
-//! A node that steps aside does that too: it may not be able to store the entries that name the next leaders.
+//! nodes lead its partitions. So a node that hears no leader for that long must refuse its clients. A node
+//! that steps aside does that too: it may not be able to store the entries that name the next leaders.
 //!
-//! Invariant: the shards hear of a contact only when this node has applied everything that was committed
-//! before it. So they know already who leads.
+//! Invariant: the shards learn of a regained contact only when this node has applied everything that was
+//! committed before it. So they know already who leads.
 //!
-//! Operators also get the newest state: two nodes that are asked one after the other never go back.
+//! Operators also get the newest state: if they ask two nodes in turn, the second answer is never older.
 
 use ringlog_broker_base::cores::{ClusterMessage, CoreMessage};
 use ringlog_broker_base::limits::{DECIDED_WITHIN, FENCED_AFTER, QUORUM_TICK};
@@ -46,7 +46,7 @@ impl Quorum {
         loop {
             let slept_at = now();
             sleep(QUORUM_TICK).await;
-            // The clock of the state machine stands still with this core, but that of the leader does not.
+            // The state machine's clock stops while this core is paused, but the leader's clock does not.
             let was_paused = now() - slept_at > FENCED_AFTER && !self.leads();
             // A leader counts as heard for the election time-out after its last message.
             let is_heard = MetadataLog::leader(self).is_some() && !was_paused && !self.steps_aside();
@@ -122,8 +122,7 @@ impl Quorum {
         }
     }
 
-    /// Whether this node has heard another one lately. Without a leader of the quorum, this is all that it
-    /// knows.
+    /// Whether this node has recently heard from another one. Without a quorum leader, it knows nothing else.
     pub fn hears(&self, node: NodeId) -> bool {
         let data = self.cluster().nodes.get(&node).map(|known| known.info.data);
         let is_heard = |data| self.parts.replicas.silence_of(Voter { node, data }) < FENCED_AFTER;

@@ -135,8 +135,8 @@ impl Decider<'_> {
         }
     }
 
-    /// Changes entries of gateways or of the object store, if there is room for them. False: the keys of
-    /// `seen` have other values.
+    /// Changes entries of gateways or of the object store, if there is room for them. Returns false if the
+    /// keys of `seen` have other values now.
     #[boxed]
     pub async fn replace_entries(
         self,
@@ -161,7 +161,7 @@ impl Decider<'_> {
         }
     }
 
-    /// Looks at the stored users, ACLs and quotas.
+    /// Calls `look` with the stored users, ACLs and quotas.
     pub fn with_access<T>(self, look: impl FnOnce(&Entries) -> T) -> T {
         match self {
             Decider::Alone(controller) => look(&controller.metadata().cluster.access),

@@ -33,7 +33,7 @@ impl Decisions {
         Rc::new(Decisions { made, open: Cell::new(commands), all_made: Notify::new() })
     }
 
-    /// Takes the decision about the command at this place.
+    /// Returns the callback that takes the decision about the command with this index.
     pub fn answer(self: &Rc<Self>, place: usize) -> Answer {
         let this = Rc::clone(self);
         Box::new(move |decision| {

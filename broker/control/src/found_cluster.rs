@@ -43,14 +43,14 @@ pub struct Founder {
     security: Rc<Security>,
     nodes: Vec<NodeAddress>,
     machine: RefCell<Bootstrap>,
-    /// Why the last handshake of a node had no answer.
+    /// For each node, why its last handshake got no answer.
     silent: Rc<RefCell<BTreeMap<NodeId, String>>>,
 }
 
 /// A member of a cluster that has called this node by its number.
 struct Call {
     cluster: u128,
-    /// The address of the member. Nodes of the first release with clusters do not say it.
+    /// The address of the member. Nodes of the first release with clusters do not send it.
     address: Option<NodeAddress>,
 }
 
@@ -102,8 +102,8 @@ impl Founder {
                 if known.is_none() {
                     file.set_founding(&Founding { cluster, voters: voters.into_iter().collect() });
                 }
-                // A node that was started with --cluster before has not stored them.
-                // A place in the list is the number of a node, so an address that is not known needs one too.
+                // A node that was started with --cluster before has not stored the first nodes. The position
+                // in the list is a node's number, so an unknown address needs a placeholder.
                 let unknown = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
                 file.first_nodes = nodes.iter().map(|address| address.parse().unwrap_or(unknown)).collect();
                 file.store(data_dir).await.map_err(|error| error.to_string())?;
@@ -171,7 +171,7 @@ impl Founder {
         &self.nodes
     }
 
-    /// Waits until the nodes have founded the cluster, or one names its own, and stores that.
+    /// Waits until the nodes have founded the cluster, or one reports an existing one, and stores that.
     ///
     /// # Errors
     /// If the founding cannot be stored.
@@ -189,7 +189,7 @@ impl Founder {
         let _accepting = spawn(accept(listener, (file.node, heard.clone(), Rc::clone(&calls)), security));
         let mut said_at = None;
         let mut explained_at = None;
-        // Rounds are counted instead of time, because a process that stands still hears no calls.
+        // Rounds are counted instead of time, because a paused process receives no calls.
         let mut next_round = now();
         let mut quiet_rounds = 0;
         while self.machine.borrow().founding().is_none() {
@@ -301,7 +301,7 @@ impl Founder {
         tracing::info!("waiting for the other nodes in --cluster: start them with the same list{missing}");
     }
 
-    /// Asks a caller for the founding of its cluster. If it does not answer, it is asked after its next call.
+    /// Asks a caller how its cluster was founded. Without an answer, its next call causes another try.
     fn call_back(&self, call: Call, file: &QuorumFile, heard: &mailbox::Sender<Packet>) {
         let Some(address) = call.address else { return };
         let file = file.clone();
@@ -332,7 +332,7 @@ impl Founder {
         }
     }
 
-    /// A lost handshake is sent again.
+    /// Sends a handshake to a node, without a retry: a later round sends a lost handshake again.
     fn send_handshake(&self, node: NodeId, handshake: &Handshake, heard: &mailbox::Sender<Packet>) {
         let Some(address) = self.nodes.get(node as usize - 1).cloned() else { return };
         let packet = self.packet(handshake);
@@ -380,7 +380,7 @@ impl Call {
     }
 }
 
-/// Whether it is time to say again what the start waits for.
+/// Whether it is time to log again what the start waits for.
 fn is_due(said_at: &mut Option<ringlog_reactor::Instant>) -> bool {
     let is_due = said_at.is_none_or(|at| now() - at > SAY_WAITING_EVERY);
     if is_due {

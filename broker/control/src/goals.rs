@@ -1,5 +1,5 @@
-//! The leader of the quorum empties and balances nodes until the goals in the metadata are reached. So that
-//! work does not end with the command that has begun it, nor with a node.
+//! The leader of the quorum empties and balances nodes until the goals in the metadata are reached. So this
+//! work continues after the command that has begun it, and after the failure of a node.
 //!
 //! Invariant: a goal stays until it is reached or an operator ends it. Tested by
 //! `a_node_is_emptied_after_one_request_whichever_node_fails`.
@@ -26,7 +26,7 @@ use crate::quorum_error::QuorumError;
 struct Balance {
     /// The usage with which the present balance began.
     usage: Option<Arc<Usage>>,
-    /// How many nodes there were when `balance.auto` last looked, and when that was.
+    /// How many nodes there were when `balance.auto` last checked, and when that was.
     looked: Option<(usize, Instant)>,
 }
 
@@ -45,14 +45,14 @@ impl Quorum {
         self.leads() && self.applied.get() == self.log.log_end() && self.proposals.none_waits()
     }
 
-    /// Runs for as long as the node does. After an error, the next round plans again.
+    /// Works towards the goals for as long as the node runs. After an error, the next round plans again.
     pub(crate) async fn pursue_goals(&self) {
         let mut balance = Balance::default();
         let mut logged = String::new();
         loop {
             sleep(MOVES_CHECKED_EVERY).await;
             let pursued = [self.empty_nodes().await, self.keep_balance(&mut balance).await];
-            // Without a leader of the quorum, the next one goes on.
+            // Errors of the quorum are not logged: its next leader continues the work.
             let lasting = pursued
                 .into_iter()
                 .filter_map(Result::err)
@@ -107,8 +107,8 @@ impl Quorum {
         has_any
     }
 
-    /// The nodes that `replace.after` empties now. If several machines are offline, the cause is probably not
-    /// theirs, and moves would make it worse.
+    /// The nodes that `replace.after` empties now. None if several machines are offline: they probably have
+    /// not failed themselves, and moves would make the outage worse.
     fn lost_nodes(&self) -> Vec<NodeId> {
         let cluster = self.cluster();
         let Some(after) = cluster.settings.replace_after().filter(|_| self.may_plan()) else {
@@ -123,7 +123,7 @@ impl Quorum {
         if is_one_machine { offline } else { Vec::new() }
     }
 
-    /// Goes on with a balance, or begins one for `balance.auto`.
+    /// Continues a balance, or begins one for `balance.auto`.
     async fn keep_balance(&self, balance: &mut Balance) -> Result<(), OperationError> {
         let is_wanted = || self.may_plan() && self.cluster().settings.has(BALANCING);
         if !self.leads() || !self.cluster().settings.has(BALANCING) {
@@ -137,7 +137,7 @@ impl Quorum {
             Some(first) => (Arc::clone(first), self.usage().await),
             None => (self.fresh_usage().await, self.usage().await),
         };
-        // With the same weights in each round, the balance ends.
+        // All rounds use the same weights, so that the balance comes to an end.
         let usage = balance.usage.insert(self.plan(move |_| Arc::new(first.with_disks_of(&now))).await);
         if self.move_for_balance(Arc::clone(usage), &is_wanted).await? == 0 {
             self.set_goal(BALANCING.to_owned(), None).await?;
@@ -189,7 +189,7 @@ impl Quorum {
         self.empty(node, Some(by)).await.map(drop)
     }
 
-    /// Ends all goals, and takes the new replicas from all partitions that move. Nodes stay drained.
+    /// Ends all goals, and removes the new replicas of all partitions that move. Nodes stay drained.
     ///
     /// # Errors
     /// See [`OperationError`].
@@ -230,7 +230,7 @@ impl Quorum {
     }
 
     /// Cancels the moves to nodes that these commands do not want any more. Otherwise such a node would count
-    /// as an old replica: it would go on to copy, and a later cancel would keep it.
+    /// as an old replica: it would continue to copy, and a later cancel would keep it.
     pub async fn drop_abandoned(&self, commands: &[Command]) {
         let cancel = |command: &Command| {
             let (Command::Reassign { partition, replicas }, cluster) = (command, self.cluster()) else {
@@ -248,7 +248,7 @@ impl Quorum {
         };
         let cancels = Vec::from_iter(commands.iter().filter_map(cancel));
         if !cancels.is_empty() {
-            // After a refusal, the commands still have their effect.
+            // Ignores the result: the commands have their effect even if a cancel is refused.
             self.change_all(&cancels).await;
         }
     }

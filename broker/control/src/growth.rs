@@ -24,7 +24,7 @@ impl Quorum {
     pub(crate) fn change_voters(&self) {
         let Some(voters) = self.better_voters() else { return };
         if !voters.contains(self.me()) {
-            // Only another leader can take the vote of this node.
+            // Only another leader can remove this node from the voters.
             return self.step(Event::Resign);
         }
         if !self.members.begin_change_of_voters() {
@@ -58,7 +58,7 @@ impl Quorum {
         let free = cluster.nodes.iter().filter(|(node, known)| is_free(node, known));
         let free = free.map(|(node, known)| Voter { node: *node, data: known.info.data });
         let now = self.clock();
-        // With the most voters, one must go before it is known whether another is ready.
+        // At `MAX_VOTERS`, one voter must be removed before it is known whether another is ready.
         let is_ready = |voter: &Voter| {
             voters.len() >= MAX_VOTERS || machine.change_voters(now, VoterChange::Add(*voter)).is_ok()
         };
@@ -89,7 +89,7 @@ impl Quorum {
             }
             let commands: Vec<Command> = {
                 let cluster = self.cluster();
-                // Ids only grow, so each name is looked at once.
+                // Topic ids only grow, so each name is checked once.
                 let new = cluster.topics.range(last_seen + 1..);
                 internal.extend(new.filter(|(_, topic)| is_internal(&topic.name)).map(|(id, _)| *id));
                 internal.retain(|id| cluster.topics.contains_key(id));
@@ -102,7 +102,7 @@ impl Quorum {
     }
 }
 
-/// The next step towards the voters that an operator has named. A new one is added before an old one goes.
+/// The next step towards the voters that an operator has named. Additions come before removals.
 fn towards(
     voters: &Voters,
     wanted: &[NodeId],

@@ -1,5 +1,5 @@
-//! An operator holds the feature level. Earlier releases could not read that in the metadata log, so
-//! each node has the decision in a file, and takes over the newest one from the others.
+//! An operator can stop the feature level from rising (a hold). Earlier releases could not read that in the
+//! metadata log, so each node has the decision in a file, and takes over the newest one from the others.
 
 use ringlog_broker_base::limits::{DECIDED_WITHIN, DISK_RETRY_AFTER, QUORUM_TICK};
 use ringlog_broker_base::metadata::hold_file;
@@ -10,7 +10,7 @@ use crate::quorum::Quorum;
 use crate::quorum_error::QuorumError;
 
 impl Quorum {
-    /// Holds the level, or lets it rise again. Returns when all connected nodes have stored that.
+    /// Holds the feature level, or lets it rise again. Returns when all connected nodes have stored that.
     pub(crate) async fn hold_level(&self, is_on: bool) -> Result<(), QuorumError> {
         let decide = || self.next_level.note_hold(Hold { number: self.next_level.hold().number + 1, is_on });
         decide();

@@ -1,9 +1,9 @@
-//! The feature level rises when all nodes know the next one. [`levels`] says what a level is.
+//! The feature level rises when all nodes know the next one. [`levels`] explains what a level is.
 //!
 //! Invariants:
 //! - The metadata log gets a level only after the data directory of each registered node names it. So an
 //!   earlier release refuses such a directory, and never meets an entry that it cannot read.
-//! - A node that is away and has not named the next level holds it back, and then no directory changes.
+//! - A node that is offline and has not named the next level holds it back, and then no directory changes.
 //! - For an hour after the last node was upgraded, all of them can go back to the earlier release. A cluster
 //!   whose directories have never had an earlier one does not wait.
 
@@ -47,7 +47,7 @@ pub enum Obstacle {
         /// The newest level that the node knows.
         newest: Level,
     },
-    /// A node is away.
+    /// A node is offline.
     #[error("node {0} does not run; start it, or remove it with `ringlog cluster remove {0}`")]
     Away(NodeId),
     /// Some replicas are not in sync.
@@ -61,7 +61,7 @@ pub enum Obstacle {
 }
 
 impl Quorum {
-    /// What this node says about itself.
+    /// The feature levels that this node knows and has stored, as it reports them to the others.
     pub(crate) fn own_readiness(&self) -> Readiness {
         Readiness {
             software: levels::software().to_owned(),
@@ -111,14 +111,14 @@ impl Quorum {
                 self.next_level.note_free(false);
             }
             let wanted = self.next_level.wanted();
-            // The next try follows only if the level is still wanted then.
+            // After a failure, the next round tries again only if the level is still wanted.
             if wanted <= levels::newest() {
                 self.try_to_name(wanted).await;
             }
         }
     }
 
-    /// The data directory names a level before it has data of it.
+    /// Stores a feature level in the data directory before it gets data of that level. Retries on errors.
     pub(crate) async fn name_level(&self, level: Level) {
         while !self.try_to_name(level).await {
             sleep(DISK_RETRY_AFTER).await;
@@ -143,7 +143,7 @@ impl Quorum {
 
     async fn raise_level(&self) {
         if self.due_level().is_some_and(|next| next != self.next_level.wanted()) {
-            // A directory that names the level cannot go back. So a failure must be noticed before that.
+            // A directory with the level cannot be downgraded, so first leave time to notice a failed node.
             sleep(3 * PEER_BEAT_EVERY).await;
         }
         let Some(next) = self.due_level().filter(|_| self.leads()) else {
@@ -167,7 +167,7 @@ impl Quorum {
         Some(if is_due { Duration::ZERO } else { wait.saturating_sub(now() - since) })
     }
 
-    /// Whether no node has ever run another release: the founders are there, and none has restarted.
+    /// Whether no node has ever run another release: all founders are present, and none has restarted.
     fn is_new(&self) -> bool {
         let founding = self.parts.file.founding().expect("a node starts when its cluster is founded");
         let nodes = &self.cluster().nodes;
@@ -219,8 +219,8 @@ impl Quorum {
         registered.chain(awaited).collect()
     }
 
-    /// What a node has said about itself, if its session is still there. A node that has gone may come back
-    /// with an earlier release, unless its directory refuses that.
+    /// What a node has reported about itself, if it is still connected. A node that has disconnected may come
+    /// back with an earlier release, unless its directory refuses that.
     fn said_by(&self, member: Voter, is_there: fn(&Session) -> bool) -> Option<Readiness> {
         if member == self.me() {
             return Some(self.own_readiness());

@@ -1,4 +1,4 @@
-//! Makes the partitions on this node's disk those that the cluster wants there.
+//! Creates and removes partitions on this node's disk, so that they match the cluster's metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ impl WantedTopic {
     /// Creates those of these topics that this node does not know at all.
     ///
     /// # Errors
-    /// If the partitions cannot be removed now.
+    /// If the topics cannot be created now.
     pub async fn create_new(all: &[WantedTopic], controller: &Controller) -> Result<(), TopicError> {
         let new: Vec<_> = all
             .iter()

@@ -43,7 +43,7 @@ impl Quorum {
         let has_led = self.leads();
         self.step(Event::Resign);
         if has_led {
-            // The stop closes the connections. A voter that misses this prevents an election for a second.
+            // The stop closes the connections. A voter that misses the resignation delays an election by 1 s.
             sleep(HEARD_WITHIN + self.parts.replicas.round_trip()).await;
         }
     }
@@ -88,12 +88,12 @@ impl Quorum {
     /// The leader fences nodes that it does not hear. All nodes have connections to the voters, so a new
     /// leader knows how long its predecessor has been silent.
     ///
-    /// If the network fails in one direction only, a node is heard and hears no leader any more. It says so,
-    /// and has sent its clients away.
+    /// If the network fails in one direction only, a node is heard and hears no leader any more. It reports
+    /// that, and has already refused its clients.
     fn fence_silent_nodes(&self) {
         let me = self.me().node;
         self.members.note_epoch(self.leader().0);
-        // A fenced node takes part again before it says that it hears the leader.
+        // A fenced node's reports are dropped: it is unfenced before it reports that it hears the leader.
         let is_fenced = |node: &NodeId| self.cluster().nodes.get(node).is_some_and(|known| known.is_fenced);
         self.members.forget_reports(is_fenced);
         let is_deaf = |voter| {
@@ -124,7 +124,7 @@ impl Quorum {
     }
 
     /// The leader gives partitions back to their preferred leaders when those are in sync again. Otherwise a
-    /// node that was away would lead nothing. Avoided nodes lose the partitions that another can lead.
+    /// node that was offline would lead nothing. Avoided nodes lose the partitions that another can lead.
     pub(crate) async fn balance_regularly(&self) {
         let mut balanced_at = now();
         let mut full = Vec::new();
@@ -199,8 +199,8 @@ impl Quorum {
         due
     }
 
-    /// Whether the partition stays with its leader, because the preferred one is not well, or has not been
-    /// for long. Otherwise it could go back and forth.
+    /// Whether the partition stays with its leader, because the preferred one is sick or has only just
+    /// recovered. Otherwise the leadership could move back and forth.
     fn waits_for_health(&self, cluster: &Cluster, partition: &Partition) -> bool {
         let is_weak = |node| self.parts.replicas.health.severity_of(node) >= Some(Severity::Weak);
         let is_kept = partition.leader.is_some_and(|leader| !cluster.nodes[&leader].is_avoided());

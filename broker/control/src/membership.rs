@@ -9,7 +9,7 @@ use ringlog_replication::cluster::state::{NodeInfo, PartitionId};
 use ringlog_replication::introduction::Start;
 use ringlog_replication::quorum::voter::{DataId, Epoch, NodeId, Voter};
 
-/// This node as a member. Registration, retirement and both reasons last until its next start.
+/// This node as a member. All but `hands_over` and `full_shards` stay set until the node's next start.
 #[derive(Default)]
 pub struct Standing {
     is_registered: Cell<bool>,
@@ -85,12 +85,12 @@ impl Standing {
     }
 }
 
-/// What the leader of the quorum needs to look after all nodes.
+/// What the leader of the quorum needs to supervise all nodes.
 pub struct Members {
     /// The newest start of each data directory that the cluster has accepted. Some may not be committed; they
     /// happened all the same.
     accepted: RefCell<BTreeMap<DataId, Start>>,
-    /// When other nodes have last said that they hear a leader of the quorum.
+    /// When other nodes have last reported that they hear a leader of the quorum.
     hear_leader: RefCell<BTreeMap<Voter, Instant>>,
     /// The epoch in which this node leads, and since when.
     leads_since: Cell<(Epoch, Instant)>,
@@ -125,7 +125,7 @@ impl Members {
         }
     }
 
-    /// This node leads in this epoch.
+    /// Notes that this node leads in this epoch.
     pub fn note_epoch(&self, epoch: Epoch) {
         if self.leads_since.get().0 != epoch {
             self.leads_since.set((epoch, now()));

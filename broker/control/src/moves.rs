@@ -28,7 +28,7 @@ impl Quorum {
         let usage = self.usage().await;
         self.plan(move |cluster| plan_emptying(cluster, node, &usage).map(drop)).await?;
         self.drain(node).await?;
-        // This node knows the newest state now, and internal topics do not grow to the drained one.
+        // After the drain, this node knows the newest state, and no internal topic grows to that node.
         let left = self.move_away(node, by, &|| true).await?;
         let successor = by.map_or_else(String::new, |by| by.to_string());
         self.set_goal(settings::leaving(node), (left > 0).then_some(successor)).await?;
@@ -60,7 +60,7 @@ impl Quorum {
         self.plan(move |cluster| replicas_left(cluster, node)).await
     }
 
-    /// For people: why a node cannot be emptied now. Empty if it can.
+    /// A message that explains why a node cannot be emptied now. Empty if it can.
     pub async fn obstacle_to_emptying(&self, node: NodeId) -> String {
         let usage = self.usage().await;
         self.plan(move |cluster| obstacle_to_emptying(cluster, node, &usage)).await
@@ -89,7 +89,7 @@ impl Quorum {
         Ok(())
     }
 
-    /// A request to balance. While the leader of the quorum does that, a second plan could undo its moves.
+    /// Handles a request to balance. While the quorum's leader balances, a second plan could undo its moves.
     pub(crate) async fn balance(&self) -> Result<u32, OperationError> {
         if self.cluster().settings.has(BALANCING) {
             return Ok(self.count_moving().await.max(1));
@@ -170,8 +170,8 @@ impl Quorum {
         Ok(begun)
     }
 
-    /// Whether a move of the partition goes on. It does not while one of the new nodes is offline or full,
-    /// and must not if that is the node that is emptied: then another move replaces it.
+    /// Whether a move of the partition is making progress. It is not while one of the new nodes is offline or
+    /// full, or is the node that is being emptied. Another move then replaces it.
     fn is_moving(&self, partition: &Partition, leaving: Option<NodeId>) -> bool {
         let cluster = self.cluster();
         let is_coming = |node: &NodeId| !holds_up(&cluster, partition, *node) && Some(*node) != leaving;

@@ -15,7 +15,7 @@ use ringlog_replication::readiness::{Hold, Readiness};
 /// The state of a rise of the feature level.
 #[derive(Default)]
 pub struct NextLevel {
-    /// What the other nodes have said last, and by which session.
+    /// What each other node has last reported, and in which session.
     others: RefCell<BTreeMap<Voter, (Weak<Session>, Readiness)>>,
     /// The level that each data directory has to name next. 0: none.
     wanted: Cell<Level>,
@@ -27,7 +27,7 @@ pub struct NextLevel {
     stored_hold: Cell<Hold>,
     /// Since when nothing holds the next level back, as far as this leader knows.
     free_since: Cell<Option<Instant>>,
-    /// An operator does not want to wait.
+    /// An operator has asked to raise the feature level without the usual wait.
     is_asked: Cell<bool>,
 }
 
@@ -38,7 +38,7 @@ impl NextLevel {
         self.others.borrow_mut().insert(session.peer, (Rc::downgrade(session), readiness));
     }
 
-    /// What a node has said last, with its session if that still exists.
+    /// What a node has last reported, with its session if that still exists.
     pub fn said_by(&self, node: Voter) -> Option<(Option<Rc<Session>>, Readiness)> {
         self.others.borrow().get(&node).map(|(session, said)| (session.upgrade(), said.clone()))
     }
@@ -81,7 +81,7 @@ impl NextLevel {
         }
     }
 
-    /// The data directory has this decision.
+    /// Notes that this decision is stored in the data directory.
     pub fn note_stored_hold(&self, hold: Hold) {
         let before = self.stored_hold.replace(hold);
         assert!(before <= hold, "an older decision never replaces {before:?}");

@@ -9,7 +9,7 @@ use ringlog_reactor::now;
 use crate::quorum::Quorum;
 
 impl Quorum {
-    /// An entry did not fit. Logs the remedy if that lasts, because retention may free space meanwhile.
+    /// Notes that an entry did not fit. Logs the remedy only if that lasts, because retention may free space.
     pub(crate) fn note_no_room(&self) {
         let since = self.lacks_room_since.get().unwrap_or_else(now);
         let has_lasted = now() - since >= SAY_WAITING_EVERY;

@@ -11,7 +11,8 @@ use ringlog_replication::quorum::voter::Offset;
 
 use crate::decisions::Proposal;
 
-/// Each proposal is in one of three places. No field is borrowed during an answer, which may propose again.
+/// The undecided proposals, each in one of three places. No field is borrowed during an answer, because it
+/// may propose again.
 #[derive(Default)]
 pub struct OpenProposals {
     /// The proposals that this leader has to append.
@@ -56,12 +57,12 @@ impl OpenProposals {
         taken.into_iter().rev().for_each(|proposal| waiting.push_front(proposal));
     }
 
-    /// This node cannot append the proposals that wait.
+    /// Refuses the proposals that wait, because this node cannot append them.
     pub fn refuse_waiting(&self) {
         self.waiting.take().into_iter().for_each(|proposal| (proposal.answer)(Decision::NotLeader));
     }
 
-    /// A taken proposal is in the log.
+    /// Notes that a taken proposal is in the log at this offset.
     pub fn appended(&self, offset: Offset, answer: Answer) {
         self.appended.borrow_mut().insert(offset, answer);
     }
@@ -74,7 +75,7 @@ impl OpenProposals {
         }
     }
 
-    /// This node has another role now. The next leader may commit its entries or not.
+    /// After a change of role, answers the appended proposals as unknown: the next leader may commit them.
     pub fn give_up_appended(&self) {
         self.appended.take().into_values().for_each(|answer| answer(Decision::Unknown));
     }
@@ -86,12 +87,12 @@ impl OpenProposals {
         first..self.last_number.get()
     }
 
-    /// A proposal is sent to another node.
+    /// Notes that a proposal is sent to another node.
     pub fn ask(&self, number: u64, answer: Answer) {
         self.asked.borrow_mut().insert(number, answer);
     }
 
-    /// Another node has decided about a proposal.
+    /// Passes on another node's decision about a proposal.
     pub fn answered(&self, number: u64, decision: Decision) {
         let answer = self.asked.borrow_mut().remove(&number);
         if let Some(answer) = answer {
@@ -99,7 +100,7 @@ impl OpenProposals {
         }
     }
 
-    /// No task waits for these decisions any more.
+    /// Forgets these proposals, because no task waits for their decisions any more.
     pub fn forget_asked(&self, numbers: Range<u64>) {
         numbers.for_each(|number| drop(self.asked.borrow_mut().remove(&number)));
     }

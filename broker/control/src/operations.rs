@@ -30,7 +30,7 @@ pub enum OperationError {
         /// The partition.
         partition: u32,
     },
-    /// A replica has no other place.
+    /// There is no other node for a replica.
     #[error(
         "partition {partition} of topic `{topic}` already has a replica on each other node that runs, has space and is not drained, or the others are in the wrong rack; start one more node with `ringlog serve --join`, or name fewer nodes for it with `ringlog cluster reassign`"
     )]
@@ -40,7 +40,7 @@ pub enum OperationError {
         /// The partition.
         partition: u32,
     },
-    /// A replica has other places, whose disks are too full.
+    /// The other nodes that could take a replica have too little disk space.
     #[error(
         "partition {partition} of topic `{topic}` fits on no other node, because their disks would be more than {percent} % full; free some space, start one more node with `ringlog serve --join`, or raise the limit with `ringlog cluster set move.disk.percent=N`"
     )]
@@ -129,7 +129,7 @@ impl Quorum {
                 let command = Command::Reassign { partition, replicas };
                 self.drop_abandoned(std::slice::from_ref(&command)).await;
                 self.change(command).await?;
-                // If that fails, the next change of the topic does it.
+                // Ignores the error: the next change of the topic chooses `min.insync.replicas` again.
                 let _ = self.has_moved(partition.topic).await;
             }
             ChangeCluster::ElectUnclean { topic, partition, node: leader } => {
@@ -174,7 +174,7 @@ impl Quorum {
         self.change(Command::Drain { node, on: true }).await
     }
 
-    /// Removes a node that does not run and has no replicas. Its vote goes first.
+    /// Removes a node that does not run and has no replicas. Its vote is removed first.
     async fn remove(&self, node: NodeId) -> Result<(), OperationError> {
         let (is_known, is_voter) = {
             let cluster = self.cluster();
@@ -198,7 +198,8 @@ impl Quorum {
         Ok(())
     }
 
-    /// Waits while the voters cannot change: after an election, and until their last change is committed.
+    /// Removes a node from the voters. Waits while they cannot change: after an election, and until their
+    /// last change is committed.
     async fn remove_vote(&self, node: NodeId) -> Result<(), QuorumError> {
         let until = now() + DECIDED_WITHIN;
         loop {

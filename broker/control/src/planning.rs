@@ -1,4 +1,4 @@
-//! Collects what a plan needs from the nodes, and makes large plans beside the core.
+//! Collects what a plan needs from the nodes, and computes large plans on another thread.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -87,7 +87,7 @@ impl Quorum {
         decisions
     }
 
-    /// Asks another node, which leads.
+    /// Sends commands to the leader, which is another node, and waits for its decisions.
     async fn ask(&self, leader: NodeId, commands: impl ExactSizeIterator<Item = &Command>) -> Vec<Decision> {
         let Some(session) = self.parts.replicas.session_with(leader) else { return Vec::new() };
         let decisions = Decisions::new(commands.len());
@@ -153,7 +153,7 @@ impl Quorum {
         self.cluster().level
     }
 
-    /// Another node proposes a command.
+    /// Handles a command that another node proposes.
     pub(crate) fn proposed(&self, session: &Rc<Session>, number: u64, encoded: &[u8]) {
         let to = Rc::clone(session);
         let answer = Box::new(move |mut decision| {
@@ -288,7 +288,7 @@ impl Quorum {
         taken
     }
 
-    /// The log has a new entry of this leader.
+    /// Commits and replicates a new entry of this leader.
     fn appended(&self) {
         reached("batch of the metadata log");
         self.parts.store.request_commit();

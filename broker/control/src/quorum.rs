@@ -1,9 +1,9 @@
 //! This node's part in the metadata quorum. It votes, has the metadata log like any other partition, and
 //! applies the committed entries.
 //!
-//! The rules are in the crate `replication`: `quorum/` elects the leader, and `cluster/` says what an entry
-//! changes. This file connects the first to the log and to the other nodes. `proposals.rs` appends entries,
-//! `apply_log.rs` applies them, and `members.rs` looks after the nodes.
+//! The rules are in the crate `replication`: `quorum/` elects the leader, and `cluster/` defines what an
+//! entry changes. This file connects the election to the log and to the other nodes. `proposals.rs` appends
+//! entries, `apply_log.rs` applies them, and `members.rs` supervises the nodes.
 //!
 //! Invariants:
 //! - The state machine learns of each change of the log at once and in order.
@@ -293,8 +293,8 @@ impl Quorum {
 
     /// Writes the ballot. Until that has worked, this node does not vote.
     async fn persist(&self, ballot: Ballot) {
-        // Without its storage it can confirm no entry. And a vote would be the only file in a data directory
-        // that was emptied.
+        // With failed storage this node can confirm no entry. And a vote would be the only file in a data
+        // directory that was emptied.
         if matches!(self.parts.store.health(), Health::Failed(_)) {
             return;
         }
@@ -345,7 +345,7 @@ impl MetadataLog for Quorum {
     fn appended(&self, batch: &[u8]) {
         self.lacks_room_since.set(None);
         let epoch = end_of(&self.log).epoch;
-        // A later snapshot says nothing new about the voters, and takes long to decode.
+        // A later snapshot has nothing new about the voters, and takes long to decode.
         let is_needed = self.lacks_snapshot.get() || !has_snapshot(batch);
         for entry in if is_needed { entries(batch) } else { Vec::new() } {
             match entry.command {

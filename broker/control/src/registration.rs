@@ -129,13 +129,13 @@ impl Quorum {
         leader.is_some_and(|leader| leader.node == self.me().node && leader != self.me())
     }
 
-    /// The start ends with this reason.
+    /// Fails this start, because the cluster does not accept the node for this reason.
     pub(crate) fn refuse(&self, reason: &str) {
         self.standing.note_refusal(format!("the cluster does not accept this node: {reason}"));
         self.has_applied.notify_all();
     }
 
-    /// Another node has recognised this data directory as an old copy.
+    /// Called when another node has recognised this data directory as an old copy.
     pub(crate) fn found_old(&self, reason: &str) {
         if self.standing.is_registered() {
             self.replaced(reason);

@@ -17,7 +17,7 @@ use ringlog_replication::quorum::voter::NodeId;
 use crate::operations::OperationError;
 use crate::quorum::Quorum;
 
-/// A restart must not look like the loss of a node.
+/// The least `replace.after`, so that a restart does not look like the loss of a node.
 const LEAST_REPLACE_AFTER: Duration = Duration::from_secs(10);
 
 impl Quorum {

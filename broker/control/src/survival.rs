@@ -42,8 +42,8 @@ impl Quorum {
         least
     }
 
-    /// Whether the other nodes have a quorum and all records of this one. Its metadata may be old, so only
-    /// those count that it knows to run.
+    /// Whether the other nodes have a quorum and all records of this one. This node's metadata may be
+    /// outdated, so only the nodes count that it knows to be running.
     #[boxed]
     pub async fn is_replaceable(&self) -> bool {
         let me = self.me().node;

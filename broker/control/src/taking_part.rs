@@ -1,7 +1,7 @@
 //! Whether this node asks the cluster for partitions to lead, or leaves them to others because it is sick.
 //!
-//! A sick node fences itself, and unfences itself when it is well. Meanwhile it does not stand for
-//! the lead of the quorum, and sends its clients away (`contact.rs`).
+//! A sick node fences itself, and unfences itself when it is healthy. Meanwhile it is no candidate in
+//! elections of the quorum, and refuses its clients (`contact.rs`).
 //!
 //! Invariant: one task proposes the fences and unfences of this node, one after the other. So a sick node
 //! never ends up unfenced.

@@ -14,7 +14,7 @@ use ringlog_replication::cluster::spread::{MIN_IN_SYNC_RACKS, min_racks};
 
 use crate::topic_error::TopicError;
 
-/// What is left for new topics.
+/// What new topics must fit into: the names in use, the partitions that are left, and the next id.
 pub(crate) struct Room {
     names: BTreeSet<String>,
     partitions: usize,
@@ -49,7 +49,7 @@ impl Room {
     }
 }
 
-/// The logs of a node that is alone.
+/// The number of logs on a node without a cluster.
 pub(crate) fn logs_of(metadata: &Metadata) -> usize {
     let further = |topic: &HostedTopic| {
         topic.partitions.iter().map(|(_, count)| count).sum::<u32>() * (topic.logs().count() - 1)

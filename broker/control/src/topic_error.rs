@@ -59,7 +59,7 @@ pub enum TopicError {
     /// The cluster has not made the change.
     #[error(transparent)]
     Quorum(QuorumError),
-    /// The cluster has a lower feature level than this one. The text says what needs it.
+    /// The cluster's feature level is below this one. The text names what needs it.
     #[error("{0} level {1} of the cluster; `ringlog cluster upgrade` shows what holds it back")]
     LevelTooLow(String, u8),
     /// The node is stopping.

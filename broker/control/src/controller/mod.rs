@@ -2,13 +2,13 @@
 //! a time. A change can be about many topics; then the files are written once for all of them.
 //!
 //! Invariants:
-//! - A topic is durable in `hosted` before its folder is created. It is published only after all its
+//! - A topic is durable in `hosted` before its directory is created. It is published only after all its
 //!   partitions exist and the cluster's file names it durably.
 //! - Partitions that return to this node exist before `hosted` names them. Otherwise a start could look for
 //!   the files of their earlier replicas.
 //! - A change runs to its end, even if the client that asked for it disconnects.
 //! - If it is not known whether a file was written, no more changes are made until the next start.
-//! - A creation leaves the reserve of the disk to deletions. So on a full disk, space can always be made.
+//! - A creation does not use the disk's reserve, which is for deletions. So a full disk can always be freed.
 
 mod groups;
 mod removals;
@@ -126,7 +126,7 @@ impl Controller {
         self.metadata.borrow()
     }
 
-    /// The data directory may have data of this feature level from now on. Earlier releases refuse it then.
+    /// Records that the data directory may have data of this feature level. Earlier releases refuse it then.
     ///
     /// # Errors
     /// If that is not durable.
@@ -164,8 +164,8 @@ impl Controller {
         self.finish_removals(&self.deleting(added.id)).await?;
         let added = Arc::new(added);
         let made = match self.change_shards(TopicChange::Prepare(added.clone())).await {
-            // Only now, because a start replays the entries of hosted partitions. Those of an earlier replica
-            // are void when the new partitions exist.
+            // The file names the partitions only now, because a start replays the entries of hosted
+            // partitions. The entries of an earlier replica are void when the new partitions exist.
             Ok(()) => {
                 let mut node = self.metadata.borrow().node.clone();
                 node.change_partitions(&added, |hosted, added| hosted.union(added).copied().collect());
@@ -180,7 +180,7 @@ impl Controller {
     }
 
     async fn add(&self, topics: &[NewHosted]) -> Result<(), StoreFailure> {
-        // The ids are used up even if the creation fails, because a folder of a topic may remain: see
+        // The ids are used up even if the creation fails, because the directory of a topic may remain: see
         // `last_topic_id`.
         let Some(last_id) = topics.iter().map(|(topic, _)| topic.id).max() else { return Ok(()) };
         {
@@ -261,7 +261,7 @@ impl Controller {
         };
         let checked: Vec<Result<Topic, TopicError>> = wanted.iter().map(check).collect();
         let changed: Vec<Topic> = checked.iter().flatten().cloned().collect();
-        // Other settings may free space.
+        // New settings may free space, so the change may use the reserve.
         let made = if changed.is_empty() { Ok(()) } else { self.replace(changed, Space::Reserved).await };
         checked.into_iter().map(|checked| checked.and_then(|_| made.clone())).collect()
     }
@@ -278,7 +278,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Changes the settings of a node that is alone. False: the keys of `seen` have other values.
+    /// Changes the settings of a single node. Returns false if the keys of `seen` have other values now.
     pub async fn change_settings(
         &self,
         seen: &[(String, Option<String>)],
@@ -346,7 +346,7 @@ impl Controller {
         let has_old_counts =
             self.broken.borrow().is_none() && !self.metadata.borrow().cluster.topics.iter().any(is_grown);
         if made.is_err() && has_old_counts {
-            // The node's file still names them. The next start removes them from it.
+            // The node's file still names the new partitions. The next start removes them from it.
             for (_, added) in grown {
                 self.change_shards(TopicChange::Remove(added.clone())).await?;
             }
@@ -381,8 +381,8 @@ impl Controller {
         known.cloned().ok_or_else(|| TopicError::Unknown(name.to_owned()))
     }
 
-    /// Removes topics that could not be created. If the cluster's file may name them, their folders stay:
-    /// they are durable now, and the next start might not be able to create them durably again.
+    /// Removes topics that could not be created. If the cluster's file may name them, their directories stay:
+    /// these are durable now, and the next start might not be able to create them durably again.
     async fn undo(&self, topics: &[NewHosted], failure: &StoreFailure) {
         reached("topic could not be made");
         if !failure.replaced

@@ -55,7 +55,7 @@ impl Controller {
         match self.store_node(next.node, Space::Reserved).await {
             Ok(()) => self.metadata.borrow_mut().cluster.topics = next.cluster.topics,
             // The next start may find the topics deleted, so nothing more may be acknowledged in them. Or it
-            // may find them there, so their files must stay.
+            // may find that they exist, so their files must stay.
             Err(StoreFailure { why, replaced: true }) => {
                 for topic in topics {
                     self.change_shards(TopicChange::Freeze(Arc::new(topic))).await?;
