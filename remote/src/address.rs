@@ -13,7 +13,7 @@ pub struct Address {
     pub url: String,
     /// The server, if it is not that of AWS. Otherwise empty.
     pub endpoint: String,
-    /// Empty: that of the file with the keys, or else `us-east-1`.
+    /// The region. If empty, that of the key file is used, or else `us-east-1`.
     pub region: String,
 }
 

@@ -22,7 +22,7 @@ pub enum Error {
     /// An object does not exist.
     #[error("{0} is missing in the object store")]
     Missing(String),
-    /// An object, and what is wrong with it.
+    /// A corrupt object, and what is wrong with it.
     #[error("{0} in the object store cannot be used: {1}")]
     Damaged(String, String),
     /// Another cluster, or another copy of this one, writes there.

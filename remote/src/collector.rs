@@ -87,8 +87,8 @@ pub fn expired(points: &[Listed<PointName>], home: u64, keep_ms: i64) -> usize {
     points[..=exact].iter().rposition(is_old).unwrap_or(0)
 }
 
-/// Collects in a cluster's home, and in those that it has taken over. `may_delete` is called before each
-/// group of deletions. Returns the number of deleted objects.
+/// Deletes unneeded objects in a cluster's home, and in those that it has taken over. `may_delete` is called
+/// before each group of deletions. Returns the number of deleted objects.
 pub async fn collect(
     objects: &Objects,
     (home, adopted): (u64, &[u64]),

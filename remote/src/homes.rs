@@ -61,7 +61,7 @@ pub async fn points(objects: &Objects, homes: &[u64]) -> Result<Vec<Listed<Point
     for home in homes {
         of_homes.push(Vec::from_iter(points_of(&objects.list_all(&names::points(*home), "").await?)));
     }
-    // Within a home, the numbers count: the clocks of its nodes may differ.
+    // Homes are sorted by time, but points within a home by number: the clocks of its nodes may differ.
     of_homes.sort_by_key(|points| points.last().map(|last| last.written_ms));
     Ok(of_homes.concat())
 }

@@ -15,21 +15,21 @@ pub const MAX_RANGE_BYTES: usize = 8 << 20;
 pub const MAX_CACHED_BYTES: usize = 64 << 20;
 /// Batches that no reader has wanted for this long make room for others.
 pub const CACHED_IDLE: Duration = Duration::from_secs(5);
-/// Further readers get the error of a read for this long. Then the store is asked again.
+/// After a failed read, further readers get its error for this long. Then the store is asked again.
 pub const FAILURE_KEPT: Duration = Duration::from_secs(1);
 /// An object that a consumer could not read counts as a problem for this long.
 pub const FAULT_SHOWN: Duration = Duration::from_secs(15 * 60);
 /// The most footers, and the most listings, that a shard keeps.
 pub const MAX_CACHED_INDEXES: usize = 1024;
-/// The names in a listing that looks for one segment.
+/// The most names in a listing that searches for one segment.
 pub const NEAR_NAMES: usize = 32;
-/// The names in other listings. S3 sends this many in one answer.
+/// The most names in other listings. S3 sends this many in one answer.
 pub const PAGE_NAMES: usize = 1000;
 /// The names that the collector has in memory at once.
 pub const MANY_NAMES: usize = 100_000;
 /// A call must end within this time, and one more second for each [`SLOWEST_BYTES_A_SECOND`].
 pub const CALL_WITHIN: Duration = Duration::from_secs(15);
-/// See [`CALL_WITHIN`].
+/// The slowest transfer rate that a call may have: see [`CALL_WITHIN`].
 pub const SLOWEST_BYTES_A_SECOND: u64 = 256 << 10;
 /// The most bytes of a restore point after decompression.
 pub const MAX_POINT_BYTES: u64 = 1 << 30;

@@ -25,7 +25,7 @@ pub fn points(id: u64) -> String {
     format!("{}/points", home(id))
 }
 
-/// The object that says that another cluster has taken a home over. A listing of the points ends with it.
+/// The object that marks a home as taken over by another cluster. It is last in a listing of the points.
 pub fn ended(id: u64) -> String {
     format!("{}/ended", points(id))
 }
@@ -35,7 +35,7 @@ pub fn journals(id: u64) -> String {
     format!("{}/journal", home(id))
 }
 
-/// All journals of this point and of later ones have greater names.
+/// A name to list from: all journals of this point and of later ones have greater names.
 pub fn before_journals(id: u64, point: u64) -> String {
     format!("{}/{point:012}", journals(id))
 }
@@ -68,7 +68,7 @@ impl Folder {
         Folder { home: branch.home, log, branch: (branch.epoch, branch.copied_ms) }
     }
 
-    /// All segments that end after this offset have greater names.
+    /// A name to list from: all segments that end after this offset have greater names.
     pub fn before(&self, offset: i64) -> String {
         format!("{self}/{:019}", offset.saturating_add(1))
     }
@@ -145,7 +145,7 @@ pub enum Name {
 }
 
 impl Name {
-    /// `None` unless Ringlog would write exactly this name.
+    /// Parses the name of an object. `None` unless Ringlog would write exactly this name.
     pub fn parse(name: &str) -> Option<Name> {
         let path = Vec::from_iter(name.split('/'));
         let hex = |text: &str| u64::from_str_radix(text, 16).ok();

@@ -20,7 +20,7 @@ use crate::simulated::SimulatedBucket;
 
 static WORKERS: Workers = Workers::new("ringlog-packs", 4);
 
-/// Does work that would hold up a shard on another thread.
+/// Runs work on another thread, because it would block a shard.
 pub async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
     WORKERS.run(work).await.map_err(|error| Error::Unavailable(error.to_string()))
 }
@@ -107,7 +107,7 @@ impl Objects {
         }
     }
 
-    /// `bytes` is the most that the call moves.
+    /// Counts a call, and gives it a deadline. `bytes` is the most that it transfers.
     async fn call<T>(&self, kind: usize, bytes: u64, call: Call<T>) -> Result<T, Error> {
         let within = CALL_WITHIN + Duration::from_secs(bytes / SLOWEST_BYTES_A_SECOND);
         let late =
@@ -148,7 +148,7 @@ impl Objects {
 
     /// The first `most` objects in a folder and its subfolders with names greater than `after`, sorted.
     pub async fn list(&self, folder: &str, after: &str, most: usize) -> Result<Vec<Object>, Error> {
-        // A name comes with some hundred bytes, and a long listing with a round trip for each page.
+        // The deadline counts 512 bytes for each name, which also covers a round trip for each page.
         let call = self.bucket.list(folder.to_owned(), after.to_owned(), most);
         let mut found = self.call(LIST, 512 * most as u64, call).await?;
         if !found.is_sorted_by_key(|object| &object.name) {

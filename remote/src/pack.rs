@@ -37,7 +37,7 @@ pub struct Block {
     pub offsets: Range<i64>,
     /// The largest timestamp of the batches.
     pub newest_ms: i64,
-    /// The place of the block in the pack.
+    /// The byte range of the block in the pack.
     pub bytes: Range<u64>,
     pub(crate) crc: u32,
 }
@@ -220,7 +220,7 @@ impl Block {
 /// batches of each.
 ///
 /// `hides_epochs`: the batches get the leader epoch -1, which means none. Kafka's clients compare epochs, and
-/// those of another topic would make them take their metadata for old.
+/// those of another topic would make them treat their metadata as outdated.
 pub async fn read_blocks(
     objects: &Objects,
     name: &str,

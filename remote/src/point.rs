@@ -144,7 +144,7 @@ impl<'a> Deserialize<'a> for Blob {
     }
 }
 
-/// The JSON is an array of the version and the content, so that the version is known first.
+/// Encodes the content as a JSON array that begins with the version, so that a reader gets the version first.
 pub(crate) fn encode(content: &impl Serialize) -> Bytes {
     let mut out = BufWriter::new(GzEncoder::new(Vec::new(), Compression::fast()));
     serde_json::to_writer(&mut out, &(FORMAT_VERSION, content)).expect("it is plain data");

@@ -53,7 +53,7 @@ struct Cache {
     fault: RefCell<Option<(Error, Instant)>>,
 }
 
-/// One range of a segment that is being read, or was.
+/// One range of a segment that is being read, or has been read.
 struct Load {
     /// The branch of the range's first offset.
     folder: Folder,
@@ -99,7 +99,7 @@ impl Cache {
         let listed =
             keep(&self.listings, folder, list(&self.objects, folder, offsets.start, NEAR_NAMES).await?);
         let Some(found) = choose(&listed, offsets.clone()) else {
-            // Without its mount, a directory lacks everything. That is an outage, and no loss.
+            // A directory that is not mounted looks empty. That is an outage, and not a loss of data.
             homes::owner(&self.objects, folder.home).await?;
             return Err(gap(folder, &listed, offsets).0);
         };
@@ -150,7 +150,7 @@ impl Cache {
         }
         let read = read_blocks(&self.objects, &name, blocks, is_restored).await;
         if let Err(error) = &read {
-            // An operator may put the object back.
+            // Forgets what is cached about the object, because an operator may put it back.
             self.listings.borrow_mut().remove(&folder);
             self.footers.borrow_mut().remove(&name);
             if matches!(error, Error::Missing(_)) {
@@ -198,7 +198,7 @@ impl Cache {
         used + bytes <= MAX_CACHED_BYTES
     }
 
-    /// Begins to load a range, which goes on without its reader. `None`: there is no room.
+    /// Begins to load a range. The load continues even if its reader stops waiting. `None`: there is no room.
     fn begin(
         self: &Rc<Self>,
         id: PartitionId,

@@ -108,7 +108,7 @@ impl<'a> Walk<'a> {
         Walk { objects, spans, listed: Vec::new() }
     }
 
-    /// The next segment. After [`Error::Missing`], the walk goes on after the gap.
+    /// The next segment. After [`Error::Missing`], the walk continues after the gap.
     pub async fn next(&mut self) -> Result<Option<Found>, Error> {
         while self.spans.pop_if(|(_, offsets)| offsets.is_empty()).is_some() {
             self.listed.clear();

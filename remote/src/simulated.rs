@@ -13,7 +13,7 @@ use ringlog_reactor::{random_u64, sleep, wall_clock_ms};
 use crate::bucket::{Bucket, Call, Error, Object};
 
 thread_local! {
-    /// A simulation has one thread.
+    /// The stores by name. They are thread-local, because a simulation has one thread.
     static STORES: RefCell<BTreeMap<String, Weak<State>>> = RefCell::default();
 }
 
@@ -35,7 +35,7 @@ pub enum Behaviour {
 #[derive(Default)]
 struct State {
     objects: RefCell<BTreeMap<String, (Bytes, i64)>>,
-    /// Writes, and deletes without a content, and when they happen.
+    /// The delayed writes, each with its time. A write without content is a delete.
     late: RefCell<Vec<(i64, Write)>>,
     behaviour: Cell<Behaviour>,
     calls: Cell<u64>,
@@ -85,7 +85,7 @@ impl SimulatedBucket {
         (self.0.calls.get(), self.0.fetched_bytes.get())
     }
 
-    /// `read` runs after the write.
+    /// Simulates a call: applies `write`, and then runs `read`.
     fn call<T: 'static>(
         &self,
         write: Write,

@@ -23,7 +23,7 @@ use crate::simulated::SimulatedBucket;
 const HOME: u64 = 0xabc;
 const LOG: PartitionId = PartitionId { topic: 7, partition: 3 };
 
-/// Returns the marks that were reached.
+/// Runs a test in a simulation, and returns the marks that were reached.
 fn run(
     mutant: Option<&'static str>,
     test: impl AsyncFnOnce(SimulatedBucket, Rc<Objects>),
@@ -37,7 +37,7 @@ fn run(
     simulation.reached().into_keys().collect()
 }
 
-/// The test passes, and fails with each of these mutants.
+/// Checks that the test passes, and that it fails with each of these mutants.
 fn run_and_find(mutants: &[&'static str], test: impl AsyncFn(SimulatedBucket, Rc<Objects>)) {
     run(None, &test);
     for mutant in mutants.iter().filter(|_| cfg!(feature = "mutants")) {

@@ -26,7 +26,7 @@ impl Http {
         let tls = TlsConfig::builder()
             .root_certs(RootCerts::from(roots.map(|der| Certificate::from_der(der).to_owned())))
             .unversioned_rustls_crypto_provider(provider());
-        // The callers have shorter deadlines. These end the thread of a call that was given up.
+        // The callers have shorter deadlines. These time-outs only free the thread of an abandoned call.
         let for_body = CALL_WITHIN + Duration::from_secs(MAX_PACK_BYTES as u64 / SLOWEST_BYTES_A_SECOND);
         let config = Agent::config_builder()
             .tls_config(tls.build())
@@ -87,7 +87,7 @@ impl HttpService for Http {
         }
         let client = self.clone();
         match tokio::task::spawn_blocking(move || client.send(Request::from_parts(head, chunks))).await {
-            // Each request of Ringlog may be repeated.
+            // The error may be retried, because each request of Ringlog is safe to repeat.
             Ok(answer) => answer.map_err(|error| HttpError::new(HttpErrorKind::Request, error)),
             Err(error) => Err(HttpError::new(HttpErrorKind::Unknown, error)),
         }

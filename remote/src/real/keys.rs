@@ -16,7 +16,7 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// Reads the file. If it does not exist, the variables count. This blocks.
+    /// Reads the key file. If it does not exist, the environment variables are used. This blocks.
     pub fn read(file: &Path) -> Result<Keys, String> {
         let text = match std::fs::read(file) {
             Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
@@ -40,7 +40,7 @@ impl Keys {
         })
     }
 
-    /// Takes the form of `~/.aws/credentials` and that of a shell. Of several profiles, it takes `default`.
+    /// Parses the format of `~/.aws/credentials`, or of a shell. Of several profiles, it takes `default`.
     fn parse(text: &str) -> Option<Keys> {
         let mut values = BTreeMap::new();
         let mut is_wanted = true;

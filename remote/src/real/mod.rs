@@ -129,7 +129,7 @@ impl RealBucket {
         RealBucket(Arc::new(Opener { address, key_file, opened: Mutex::default() }))
     }
 
-    /// `name` is the object that the call is about.
+    /// Runs `work` on the store's threads. `name` is the object that the call is about.
     fn call<T, F>(&self, name: String, work: impl FnOnce(Store, Path) -> F + Send + 'static) -> Call<T>
     where
         T: Send + 'static,
@@ -200,7 +200,7 @@ impl Bucket for RealBucket {
     }
 }
 
-/// Shortens an error of the library to its cause, and says what to do.
+/// Shortens an error of the library to its cause, and adds what to do.
 fn explain(name: String, error: &object_store::Error) -> Error {
     let mut cause: &dyn std::error::Error = error;
     while let Some(deeper) = cause.source() {

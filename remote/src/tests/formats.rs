@@ -115,7 +115,7 @@ fn gzip(text: &[u8]) -> Vec<u8> {
     out.finish().unwrap()
 }
 
-/// The checksums are made right, so that the fields that they cover are reached.
+/// Corrects the checksums, so that the fuzzer reaches the fields that they cover.
 #[test]
 fn fuzz_pack() {
     ringlog_fuzz::Target::new("pack").seeds([example_pack()]).run(|bytes| {
@@ -142,7 +142,7 @@ fn fuzz_pack() {
 #[test]
 fn fuzz_point() {
     let seed = serde_json::to_vec(&(point::FORMAT_VERSION, example_point())).unwrap();
-    // The tables of gzip take most of it.
+    // The tables of gzip take most of the allowed memory.
     ringlog_fuzz::Target::new("point").allowing(1 << 20, 64).seeds([seed]).run(|bytes| {
         assert!(Point::decode(bytes).is_err() || bytes.starts_with(&[0x1f]));
         let point = Point::decode(&gzip(bytes))?;
