@@ -29,9 +29,10 @@ pub const PORT: u16 = 7171;
 /// The port of every broker for clients of Kafka's protocol.
 pub const KAFKA_PORT: u16 = 9092;
 
-/// A process that must end by itself has this much virtual time for it.
+/// A process that must end by itself has this much virtual time to do so.
 const ENDS_WITHIN: Duration = Duration::from_secs(120);
-/// A process that is to be killed after some polls may be idle. It is then killed after this time.
+/// A process that is to be killed after a number of polls may be idle. Such a process is killed after this
+/// time.
 const KILLED_WITHIN: Duration = Duration::from_millis(500);
 
 /// The machine of a broker.
@@ -98,7 +99,7 @@ impl Broker {
         }
     }
 
-    /// The broker has these settings for security.
+    /// Gives the broker these security settings.
     pub fn with_security(self, security: SecurityConfig) -> Broker {
         Broker { security, ..self }
     }
@@ -116,17 +117,17 @@ impl Broker {
     /// The address for the other brokers of its cluster.
     ///
     /// # Panics
-    /// If it belongs to none.
+    /// If the broker belongs to no cluster.
     pub fn peer_address(&self) -> NodeAddress {
         self.cluster.borrow().as_ref().expect("the broker belongs to a cluster").listen.clone()
     }
 
-    /// From its next start on, the broker finds its cluster in this way.
+    /// Sets the cluster configuration that the broker uses from its next start on.
     pub fn set_cluster(&self, cluster: ClusterConfig) {
         self.cluster.replace(Some(cluster));
     }
 
-    /// The number of shards at its last start.
+    /// The number of shards at the broker's last start.
     pub fn shards(&self) -> usize {
         self.shards.get()
     }
@@ -175,7 +176,7 @@ impl Broker {
         self.came_up(before).await
     }
 
-    /// Starts a process. If it is still starting after `patience`, ends it in this way.
+    /// Starts a process. If it is still starting after `patience`, ends it with `death`.
     pub async fn start_within(&self, shards: usize, patience: Duration, death: Death) -> Started {
         let before = self.files();
         self.boot(shards);
@@ -267,11 +268,11 @@ impl Broker {
         result
     }
 
-    /// Checks the data directory between two lives, like `ringlog check`. The error describes the damage.
+    /// Checks the data directory between two lives, like `ringlog check`. The error describes the corruption.
     pub async fn check(&self) -> Result<(), String> {
         let life = Rc::new(Life::default());
         let checked = Rc::clone(&life);
-        // An operator starts this process, so the broker's limit of open files is not for it.
+        // An operator starts this process, so the broker's limit of open files does not apply.
         self.host.set_open_files(usize::MAX);
         self.host.start(move || async move { *checked.result.borrow_mut() = Some(look().await) });
         let ended = timeout(ENDS_WITHIN, self.host.ended()).await;

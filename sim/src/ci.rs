@@ -21,7 +21,8 @@ const TWICE: std::ops::Range<u64> = 1..21;
 /// code changes the runs of all seeds.
 const MUTANT_SEEDS: usize = 300;
 
-/// Runs all checks. New seeds end at their number, or with the budget. Returns false if one of them fails.
+/// Runs all checks. Tries at most `new_seeds` new seeds, and fewer if the time budget ends first. Returns
+/// false if a check fails.
 pub fn run(budget: Duration, new_seeds: usize, mutant: Option<&'static Mutant>, jobs: usize) -> bool {
     let begin = Instant::now();
     let past = seeds::past();

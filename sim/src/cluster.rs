@@ -1,6 +1,6 @@
 //! Runs a cluster: its brokers begin and end their lives independently of each other, while the same clients
-//! use all of them. Then there are single incidents. After that, without faults, every record must be there,
-//! and every replica in sync.
+//! use all of them. Then there are single incidents. After that, without faults, every record must be
+//! readable, and every replica in sync.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,9 +21,9 @@ const WORK_EVERY: Duration = Duration::from_secs(3);
 /// How long a broker is down between two lives, at most.
 const DOWN_FOR: Duration = Duration::from_secs(10);
 
-/// After the last broker was upgraded, the level of the cluster can rise within this time.
+/// After the last broker was upgraded, the feature level of the cluster can rise within this time.
 const RAISED_WITHIN: Duration = Duration::from_secs(60);
-/// How long that takes without faults.
+/// How long raising the feature level takes without faults.
 const RISES_FOR: Duration = Duration::from_secs(4);
 
 /// Runs the cluster. Returns false if it ended early.
@@ -60,8 +60,8 @@ pub async fn run(nodes: &[Rc<Scenario>]) -> bool {
     last.map_or_else(|why| first.refused("after the final checks, the cluster", &why), |()| true)
 }
 
-/// Lets the clients begin a part of their work again and again, so that something is always on its way when a
-/// broker fails.
+/// Lets the clients begin new work again and again, so that requests are always in flight when a broker
+/// fails.
 async fn work(node: Rc<Scenario>, mut rng: Rng) {
     loop {
         sleep(Duration::from_micros(rng.any_magnitude(1_000..WORK_EVERY.as_micros() as u64))).await;
@@ -74,7 +74,7 @@ async fn operate(node: Rc<Scenario>, rng: Rng) {
     operator::run(&node.context, &client, node.plan.nodes.len() as u32, rng).await;
 }
 
-/// The lives of one broker. Its last one does not end.
+/// Runs the lives of one broker. Its last life does not end.
 async fn live(node: Rc<Scenario>, mut rng: Rng) -> bool {
     node.broker.host().set_clock_rate(node.node_plan().clock_fast_ppm);
     for (number, life) in node.node_plan().lives.iter().enumerate() {
@@ -116,8 +116,8 @@ async fn restore(node: &Scenario) -> Result<(), String> {
     if is_restored { Ok(()) } else { Err("the cluster does not make the operator's last changes".to_owned()) }
 }
 
-/// Ends the upgrade of the cluster, so that the incidents and the checks find it with the new level.
-/// In every other run, a broker ends while the level rises.
+/// Completes the upgrade of the cluster, so that the incidents and the checks use the new feature level. In
+/// half of the runs, a broker ends while the feature level rises.
 async fn raise_level(node: &Scenario, members: &Members) -> Result<(), String> {
     if !node.plan.is_mixed() {
         return Ok(());
@@ -151,7 +151,7 @@ async fn final_checks(members: &Members, rng: &mut Rng) -> bool {
     if context.in_time("ending all workloads", context.workloads_ended()).await.is_none() {
         return false;
     }
-    // A broker may learn of a new topic a little later than the one that was asked for it.
+    // A broker may learn of a new topic a little later than the broker that created it.
     census::settle().await;
     if !node.probe().await {
         return false;

@@ -13,8 +13,8 @@ use crate::history::{Event, History, Node, Outcome, Place, TopicMade, Trust};
 
 /// Without faults, every request of a client gets a reply in this time.
 pub const ANSWERED_WITHIN: Duration = Duration::from_secs(120);
-/// While faults go on, the client library tries for this time to deliver a record, unless a producer has
-/// another limit. It is Kafka's `delivery.timeout.ms`.
+/// During faults, the client library tries for this long to deliver a record, unless a producer has another
+/// limit. It is Kafka's `delivery.timeout.ms`.
 const DEFAULT_DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A topic that producers and consumers may use.
@@ -24,7 +24,7 @@ pub struct LiveTopic {
     pub made: TopicMade,
     /// The topic's number in the plan.
     pub number: usize,
-    /// How many partitions it has.
+    /// The topic's number of partitions.
     pub partitions: u32,
     /// The topic will be deleted, so no new work may use it.
     pub leaving: Cell<bool>,
@@ -115,7 +115,7 @@ impl Context {
         self.addresses.borrow().clone()
     }
 
-    /// From now on, clients that start use these addresses. Those that run must find the brokers by
+    /// Sets the addresses for clients that start from now on. Running clients must find the brokers by
     /// themselves.
     pub fn set_addresses(&self, addresses: Vec<SocketAddr>) {
         self.addresses.replace(addresses);
@@ -187,12 +187,14 @@ impl Context {
         self.saw(Event::Down { node: self.node, in_order });
     }
 
-    /// Waits for something that must end in time. If it does not, records that and returns `None`.
+    /// Waits for a future that must complete in time. If it does not, adds that to the history and returns
+    /// `None`.
     pub async fn in_time<F: Future>(&self, what: &str, future: F) -> Option<F::Output> {
         self.within(ANSWERED_WITHIN, what, future).await
     }
 
-    /// Like [`Context::in_time`], for what first waits for records with the default delivery timeout.
+    /// Like [`Context::in_time`], but adds the default delivery timeout, for a future that first waits for
+    /// the outcomes of records.
     pub async fn after_delivery<F: Future>(&self, what: &str, future: F) -> Option<F::Output> {
         self.within(DEFAULT_DELIVERY_TIMEOUT + ANSWERED_WITHIN, what, future).await
     }
@@ -289,7 +291,7 @@ impl Context {
         self.finishing.get()
     }
 
-    /// Waits until the life is not `life` any more. Returns false if there will be no other one.
+    /// Waits until the life with the number `life` is over. Returns false if no other life will follow.
     pub async fn next_life(&self, life: u32) -> bool {
         loop {
             let changed = self.changed.notified();
@@ -318,7 +320,7 @@ impl Context {
         }
     }
 
-    /// Whether this life goes on, and workloads may begin something new.
+    /// Whether `life` is still the current life, and workloads may begin new work.
     pub fn goes_on(&self, life: u32) -> bool {
         !self.is_finishing() && self.life() == life
     }
@@ -348,7 +350,7 @@ impl Context {
     }
 }
 
-/// Registers a workload while it exists.
+/// A workload counts as running until this guard is dropped.
 #[derive(Debug)]
 pub struct WorkloadGuard {
     context: Rc<Context>,

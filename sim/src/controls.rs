@@ -308,7 +308,7 @@ fn commit_fenced(history: &mut History) -> bool {
     ends.take(1).map(|one| one.is_fenced = true).next().is_some()
 }
 
-/// Gives a copy the source of the one before it.
+/// Gives a copied record the same source offset as the copy before it.
 fn copy_twice(history: &mut History) -> bool {
     let mut before = None;
     for (_, event) in history.events_mut() {
@@ -336,7 +336,7 @@ fn lose_newest(history: &mut History) -> bool {
     let Some((_, last, _)) = reads.last().copied() else { return false };
     let newest = reads.iter().enumerate().rev().find(|(place, (_, reader, put))| {
         let mut later = reads[place + 1..].iter().map(|(_, _, other)| other);
-        // The last record of a partition shows how far the reader was.
+        // The last record of a partition shows how far the reader has read.
         let is_passed = later.clone().any(|other| other.partition == put.partition);
         *reader == last && !put.is_deletion && is_passed && later.all(|other| other.key != put.key)
     });
@@ -574,7 +574,7 @@ fn unresolved(history: &mut History) -> bool {
     index.map(|index| events.remove(index)).is_some()
 }
 
-/// A topic without retention, on disk, that is never deleted.
+/// Finds a topic that has ack level `disk` and no retention, and is never deleted.
 fn lasting_topic(history: &History) -> Option<u64> {
     let deleted: BTreeSet<u64> = history.events().iter().filter_map(deleted_topic).collect();
     history.events().iter().find_map(|(_, event)| match event {
@@ -626,7 +626,7 @@ fn remove_kept(history: &mut History) -> bool {
     true
 }
 
-/// An hour later, the log still begins at the same offset.
+/// Changes the history so that an hour later, the log still begins at the same offset.
 fn keep_overdue(history: &mut History) -> bool {
     const HOUR: u64 = 3_600_000_000_000;
     if !history.is_calm() {
@@ -661,7 +661,7 @@ fn begin_in_segment(history: &mut History) -> bool {
     true
 }
 
-/// The last acknowledged record of the services is never processed.
+/// Changes the history so that the last acknowledged record of the services is never processed.
 fn skip_job(history: &mut History) -> bool {
     let last = history.events().iter().rev().find_map(|(_, event)| match event {
         Event::Job(Job::Acked(jobs)) => jobs.last().copied(),

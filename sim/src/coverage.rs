@@ -96,8 +96,8 @@ const NOW_AND_THEN: &[&str] = &[
     "broker starved",
 ];
 
-/// Incidents of clusters. One run in three hundred has each of them, and some of these states are reached in
-/// every other one.
+/// States of cluster incidents. One run in three hundred has each incident, and only half of those runs reach
+/// some of these states.
 const SELDOM: &[&str] = &[
     "old copy of a disk refused",
     "old copy of a disk without the newest records",

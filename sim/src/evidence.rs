@@ -8,9 +8,9 @@ use ringlog_broker::node::StartSummary;
 /// The directories in which a start has found corruption.
 #[derive(Debug, Default)]
 pub struct Evidence {
-    /// The folders of quarantined partitions.
+    /// The directories of quarantined partitions.
     partitions: BTreeSet<PathBuf>,
-    /// The folders of journals, one for each generation.
+    /// The directories of journals, one for each generation.
     generations: BTreeSet<PathBuf>,
 }
 
@@ -53,7 +53,7 @@ impl Evidence {
             || (is_of_journal && self.generations.iter().any(|folder| path.starts_with(folder)))
     }
 
-    /// The new path of a file in a journal folder that was renamed because of damage.
+    /// The new path of a file in a journal directory that was renamed because of corruption.
     fn set_aside(&self, path: &Path) -> Option<PathBuf> {
         let generation = self.generations.iter().find(|folder| path.starts_with(folder))?;
         let below = path.strip_prefix(generation).ok()?;

@@ -195,7 +195,7 @@ async fn pause(host: Host, mut rng: Rng) {
     }
 }
 
-/// Only once or twice, because a killed client begins its work again.
+/// Kills clients only once or twice, because a killed client begins its work again.
 async fn kill_clients_of(scenario: Rc<Scenario>, mut rng: Rng) {
     for _ in 0..rng.within(1..3) {
         sleep(Duration::from_micros(rng.any_magnitude(1_000..2_000_000))).await;
@@ -227,8 +227,8 @@ async fn fill(disk: SimDisk, mut rng: Rng) {
     }
 }
 
-/// Sometimes other processes use all descriptors of the system. A broker tries again only once a second, so
-/// there must be some for longer.
+/// Sometimes other processes use all descriptors of the system. A broker retries only once a second, so
+/// descriptors must sometimes be free for longer than that.
 async fn take_descriptors(scenario: Rc<Scenario>, mut rng: Rng) {
     loop {
         sleep(Duration::from_micros(rng.any_magnitude(10_000..3_000_000))).await;
@@ -245,7 +245,7 @@ impl DiskPlan {
         self.read_error > 0 || self.write_error > 0 || self.sync_error > 0 || self.full
     }
 
-    /// Whether a broker may be unable to stop in order. On a full disk, the journal cannot be flushed.
+    /// Whether a broker may be unable to stop cleanly. On a full disk, the journal cannot be flushed.
     pub fn may_prevent_a_stop(&self) -> bool {
         self.may_fail() || self.capacity_bytes.is_some() || self.no_descriptors
     }

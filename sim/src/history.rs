@@ -34,9 +34,9 @@ impl fmt::Display for Place {
 /// The properties of a topic when it was created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicMade {
-    /// The broker that has it.
+    /// The broker that has the topic.
     pub node: Node,
-    /// The topic's id. Each data directory begins at another one, so topics of different brokers have
+    /// The topic's id. Each data directory has a different first id, so topics of different brokers have
     /// different ids.
     pub id: u64,
     /// The topic's name.
@@ -101,7 +101,7 @@ pub struct Census {
     pub segments: Vec<i64>,
     /// The records that were read, in this order, with their offsets.
     pub records: Vec<(i64, Stamp)>,
-    /// The broker has reported corruption here. Records that it could not serve are missing.
+    /// The broker has reported corruption in this partition. Records that it could not serve are missing.
     pub damaged: bool,
 }
 
@@ -165,7 +165,7 @@ pub enum Event {
     Exchanged {
         /// The record's partition.
         place: Place,
-        /// The time since it was sent.
+        /// The time from sending the record until it was acknowledged and read.
         took: Nanos,
         /// The longest time that the incident allows.
         limit: Nanos,
@@ -225,7 +225,7 @@ pub enum Event {
         /// A description of the problem.
         what: String,
     },
-    /// Where a consumer group is in a partition: a member has committed this offset, or asked for it.
+    /// The offset of a consumer group in a partition: a member has committed or fetched it.
     GroupAt {
         /// The group.
         group: &'static str,
@@ -244,10 +244,10 @@ pub enum Event {
         member: u32,
         /// The partitions.
         places: Vec<Place>,
-        /// The group may take the member for lost then, if it is silent.
+        /// When the session of the member may expire, if it sends no further heartbeat.
         until: Nanos,
     },
-    /// A member of a classic group asks for a place in the next generation.
+    /// A member of a classic group asks to join the next generation.
     Joining {
         /// The group.
         group: &'static str,
@@ -262,16 +262,16 @@ pub enum Event {
         number: i32,
         /// The ids of the members.
         members: Vec<String>,
-        /// When the leader asked for its place.
+        /// When the leader sent its request to join.
         begun: Nanos,
     },
-    /// A member of a classic group need not join again.
+    /// A heartbeat of a member of a classic group has succeeded, so the member need not join again.
     Stays {
         /// The group.
         group: &'static str,
         /// The number of the generation.
         generation: i32,
-        /// When the member asked.
+        /// When the member sent the heartbeat.
         begun: Nanos,
     },
     /// A member has left a classic group.
@@ -280,12 +280,12 @@ pub enum Event {
         group: &'static str,
         /// The id of the member.
         member: String,
-        /// When it asked.
+        /// When the member sent its request to leave.
         begun: Nanos,
     },
-    /// A transaction has ended, or was given up.
+    /// A transaction has ended, or its client has abandoned it.
     Transacted(Transacted),
-    /// A reader of committed records got one.
+    /// A reader of committed records received a record.
     ReadCommitted {
         /// The number of the reader, unique in the run.
         reader: u32,
@@ -311,7 +311,7 @@ pub enum Event {
         reader: u32,
         /// Where the record is.
         spot: Spot,
-        /// The record. `None`: it was changed.
+        /// The record. `None`: its content was changed.
         put: Option<Put>,
     },
     /// What a service has done.
@@ -364,15 +364,15 @@ pub enum Event {
 pub struct Transacted {
     /// The transaction's number, unique in the run.
     pub number: u32,
-    /// Where its records are.
+    /// The positions of the transaction's records.
     pub spots: Vec<Spot>,
-    /// Whether it is committed; `None` if the client does not know that.
+    /// Whether the transaction is committed; `None` if the client does not know that.
     pub is_commit: Option<bool>,
-    /// Before the client ended it, another one had taken its transactional id over.
+    /// Whether another client took over the transactional id before this client ended the transaction.
     pub is_fenced: bool,
 }
 
-/// The place of a record in a topic with checks of its own.
+/// The position of a record in a topic that has its own checker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Spot {
     /// The topic's name.
@@ -394,7 +394,7 @@ impl fmt::Display for Spot {
 pub struct TransactionRecord {
     /// The number of the transaction.
     pub number: u32,
-    /// The offset of the record that it is a copy of, in the same partition of another topic.
+    /// If this record is a copy: the offset of its source, in the same partition of another topic.
     pub copy_of: Option<i64>,
 }
 
@@ -432,17 +432,18 @@ pub enum Job {
 pub enum Task {
     /// The task with this number was acknowledged to its producer.
     Acked(u32),
-    /// A worker has got a record, this long before its due time.
+    /// A worker has received a record, `early_ms` before its due time.
     Delivered { record: (u32, i64), early_ms: i64 },
     /// A worker sends an outcome.
     Settling { record: (u32, i64), fate: Fate },
     /// The broker has confirmed the outcome of this delivery.
     Settled { record: (u32, i64), fate: Fate, deliveries: u32 },
-    /// The queue has done all these records, in key order or not, and those have a dead letter.
+    /// The queue has finished all `records`. `has_order`: it has key order. `letters`: the records that have
+    /// a dead letter.
     NoneLeft { records: Vec<Stored>, has_order: bool, letters: Vec<(u32, i64)> },
 }
 
-/// What a worker says about a record.
+/// The outcome that a worker reports for a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// The record is done.
@@ -454,7 +455,7 @@ pub enum Fate {
 }
 
 impl Fate {
-    /// Most records are acknowledged.
+    /// Draws an outcome. Most records are acknowledged.
     pub fn any(rng: &mut Rng) -> Fate {
         match rng.within(0..12) {
             0 => Fate::Rejected,
@@ -464,7 +465,7 @@ impl Fate {
     }
 }
 
-/// A task in its topic.
+/// A task as it is stored in its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stored {
     /// The record's partition and its offset.
@@ -473,7 +474,7 @@ pub struct Stored {
     pub number: u32,
     /// The record's key.
     pub key: u32,
-    /// The record's timestamp is not before its due time.
+    /// Whether the record's timestamp is at or after its due time.
     pub is_dated: bool,
 }
 
@@ -483,10 +484,10 @@ pub enum Trust {
     /// Synced data stays unchanged. The broker must not report corruption.
     #[default]
     Sound,
-    /// Bits flip in files that are read again. The broker must report the damage, and the other records must
-    /// be there.
+    /// Bits flip in files that are read again. The broker must report the corruption, and must still have the
+    /// other records.
     Rots,
-    /// The disk loses or misplaces data, or damages the end of a journal, which looks like a torn write.
+    /// The disk loses or misplaces data, or corrupts the end of a journal, which looks like a torn write.
     /// Acknowledged records may be lost, but no wrong records may be served.
     Lies,
 }
@@ -517,7 +518,7 @@ impl History {
         self.small_disk = true;
     }
 
-    /// Notes that the brokers form a cluster. Its events do not show that: they all name node 0.
+    /// Notes that the brokers form a cluster. The events do not show that: they all name node 0.
     pub fn has_cluster(&mut self) {
         self.cluster = true;
     }

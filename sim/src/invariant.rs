@@ -5,7 +5,7 @@ use std::fmt;
 /// One invariant of the product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
-    /// 1: acknowledged records and topics are there unchanged after any crash.
+    /// 1: acknowledged records and topics survive any crash unchanged.
     Acked,
     /// 2: an offset of a partition always has the same record, and a record has one offset.
     Offset,
@@ -29,7 +29,7 @@ pub enum Invariant {
     Protocol,
     /// 12: the leader epoch of a partition grows at every start of its leader.
     Epochs,
-    /// 13: a consumer group never goes back in a partition.
+    /// 13: the offset of a consumer group in a partition never decreases.
     Groups,
     /// 14: readers of committed records see all records of a transaction or none, and each once.
     Transactions,
@@ -41,7 +41,7 @@ pub enum Invariant {
     StaysDone,
     /// 19: each delivery of a record has its own number, and only one outcome.
     Tries,
-    /// 20: no record leaves before the earlier ones of its key are done.
+    /// 20: no record is delivered before the earlier ones of its key are done.
     KeyOrder,
     /// 21: each acknowledged record of a queue ends with an acknowledgement or a dead letter.
     NothingLost,
@@ -106,7 +106,7 @@ impl Invariant {
         }
     }
 
-    /// The rule in words.
+    /// The invariant as a sentence.
     pub fn words(self) -> &'static str {
         match self {
             Invariant::Acked => "acknowledged records and topics are there unchanged after any crash",

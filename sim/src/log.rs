@@ -5,7 +5,7 @@ use std::io;
 use ringlog_reactor::marks;
 use tracing_subscriber::EnvFilter;
 
-/// From now on, each line that `filter` lets through is an event of the machine that has written it.
+/// From now on, each log line that matches `filter` becomes an event of the machine that wrote it.
 pub fn add_to_events(filter: &str) {
     let lines = tracing_subscriber::fmt().with_env_filter(EnvFilter::new(filter));
     lines.without_time().with_ansi(false).with_writer(|| Events).init();

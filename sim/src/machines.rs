@@ -17,7 +17,7 @@ use crate::secured;
 /// The longest duration of a fault that ends by itself.
 pub const FAULT_WITHIN: Duration = Duration::from_secs(8);
 
-/// One broker of a run with its clients, and all that they go through.
+/// One broker of a run, with its clients, its plan and its faults.
 pub struct Scenario {
     pub world: Rc<Simulation>,
     pub context: Rc<Context>,
@@ -78,7 +78,8 @@ impl Scenario {
         Rc::new(Scenario { world, context, plan, node, broker, clients, cuts })
     }
 
-    /// The name of the broker, if it has one, gets the address of this machine, or none.
+    /// If the broker has a host name, makes it resolve to this machine if `is_known`, and otherwise to no
+    /// address.
     pub fn set_name(&self, is_known: bool) {
         let address = self.broker.peer_address();
         if address.ip().is_none() {
@@ -103,7 +104,7 @@ impl Scenario {
     }
 }
 
-/// The first port of every broker for the others of its cluster.
+/// The first peer port of every broker, for the other brokers of its cluster.
 const PEER_PORT: u16 = 7172;
 /// The last byte of a broker's address, on its first machine.
 const BROKER: u8 = 1;
@@ -113,7 +114,7 @@ pub fn peer_address(node: Node, machine: u8) -> NodeAddress {
     SocketAddr::new(address_of(node, BROKER + machine), PEER_PORT).into()
 }
 
-/// The address of a broker for the others from now on: that of its machine, or a name for it.
+/// The peer address of a broker from now on: the address of its machine, or a host name for it.
 pub fn address_in_cluster(world: &Simulation, plan: &Plan, node: Node, machine: u8) -> NodeAddress {
     if !plan.names {
         return peer_address(node, machine);

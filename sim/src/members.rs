@@ -22,8 +22,8 @@ const STARTED_WITHIN: Duration = Duration::from_secs(5);
 /// The brokers that belong to a cluster now.
 pub struct Members {
     nodes: Vec<Rc<Scenario>>,
-    /// The addresses of the first brokers for each other, in the order of their numbers. Some of them may
-    /// have been replaced.
+    /// The peer addresses of the first brokers, in the order of their numbers. Some of these brokers may have
+    /// been replaced.
     first: Vec<NodeAddress>,
     /// How many machines were added.
     machines: u8,
@@ -46,7 +46,8 @@ impl Members {
         self.one_and_others(rng.within(0..self.nodes.len() as u64) as usize)
     }
 
-    /// One of the brokers, and all others. In half of all cases, it is the leader of the metadata quorum.
+    /// One of the brokers, and all others. In half of all cases, the chosen broker is the leader of the
+    /// metadata quorum.
     pub async fn choose_often_controller(&self, rng: &mut Rng) -> (Rc<Scenario>, Vec<Rc<Scenario>>) {
         let cluster = connect(&self.nodes[0].context.addresses()).await.admin().cluster(None).await;
         let controller = cluster.map_or(0, |cluster| cluster.controller);
@@ -61,7 +62,8 @@ impl Members {
         (others.remove(place), others)
     }
 
-    /// A machine with an empty disk that is started as the broker `node`, although there is one.
+    /// Adds a machine with an empty disk that is configured as the broker `node`, although that broker
+    /// exists.
     pub fn add_double(&mut self, node: Node, rng: &mut Rng) -> Rc<Scenario> {
         self.machines += 1;
         let listen = peer_address(node, self.machines);
@@ -102,7 +104,7 @@ impl Members {
         new
     }
 
-    /// Gives a stopped broker another port for the others.
+    /// Gives a stopped broker another peer port.
     pub fn change_port(&mut self, node: &Scenario) {
         let last = node.broker.peer_address();
         let listen = NodeAddress::new(last.host(), last.port() + 1);
@@ -115,8 +117,8 @@ impl Members {
         self.tell_clients();
     }
 
-    /// The command line of a broker with a new address. It has the new addresses that others got before. They
-    /// do not have this one.
+    /// The cluster configuration of a broker with a new address. It includes the new addresses that other
+    /// brokers got earlier. Their configurations do not include this address.
     fn with_address(&mut self, node: Node, listen: NodeAddress) -> ClusterConfig {
         let begin = match self.first.get_mut(node as usize) {
             Some(address) => {
@@ -164,7 +166,7 @@ fn is_whole(cluster: &ClusterInfo, nodes: usize) -> bool {
 /// Starts a broker, and waits until it accepts clients.
 ///
 /// # Errors
-/// If it does not.
+/// If the broker does not start.
 pub async fn start(node: &Scenario, rng: &mut Rng) -> Result<(), String> {
     node.set_name(true);
     match node.broker.start(rng.within(1..5) as usize).await {
@@ -196,10 +198,10 @@ pub async fn all_started(starts: Vec<Task<Result<(), String>>>) -> Result<(), St
     Ok(())
 }
 
-/// Ends a broker in any way. In a container platform, its name ends with it.
+/// Ends a broker in a random way. Its host name stops resolving, as on a container platform.
 ///
 /// # Errors
-/// If it does not stop when it is asked.
+/// If a normal stop fails.
 pub async fn end(node: &Scenario, rng: &mut Rng) -> Result<(), String> {
     let death = *rng.pick(&[Death::Stop, Death::Kill, Death::PowerOff]);
     let ended = node.broker.end(rng.any_magnitude(1..2_000), death).await;

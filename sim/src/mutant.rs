@@ -8,7 +8,7 @@ use crate::plans::draw::draw;
 pub struct Mutant {
     /// The name of its switch in the code.
     pub name: &'static str,
-    /// What it does wrong.
+    /// What the mutant does wrong.
     pub what: &'static str,
     /// The invariant that it breaks.
     pub breaks: &'static str,
@@ -40,7 +40,7 @@ pub enum Finder {
     Client,
     /// Tests of the broker, in `broker/`.
     Broker,
-    /// Tests of rules and logins alone, in `security/tests/`.
+    /// Tests of ACLs and authentication alone, in `security/tests/`.
     Security,
     /// Tests on a real machine, which `scripts/machine-mutants` names. The simulation has no HTTP.
     Machine,

@@ -246,7 +246,7 @@ const MUTANTS: &[Mutant] = &[
         "only nodes get copies",
     )
     .found_by(Finder::Broker),
-    // This one guards nothing: tests use it in place of an earlier release.
+    // This mutant is not a bug to find: tests use it to imitate an earlier release.
     mutant("notices-unknown", "a node sends and reads no notices, as an earlier release", "7 liveness")
         .found_by(Finder::Broker),
     // Producing, groups and transactions.

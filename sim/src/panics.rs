@@ -7,7 +7,7 @@ thread_local! {
     static WATCHED: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
 }
 
-/// Catches messages of panics on this thread while it exists.
+/// Catches the messages of panics on this thread until it is dropped.
 pub struct Watch(());
 
 /// From now on, panics of this thread are recorded and not printed.

@@ -21,7 +21,7 @@ pub struct Plan {
     pub topics: Vec<TopicPlan>,
     /// The brokers. Several brokers run at the same time, and form a cluster.
     pub nodes: Vec<NodePlan>,
-    /// Whether the brokers of a cluster know each other by names.
+    /// Whether the brokers of a cluster know each other by host names.
     pub names: bool,
     /// What happens to a cluster after the lives of its brokers.
     pub incidents: Vec<Incident>,
@@ -47,9 +47,9 @@ pub struct Plan {
     pub services: bool,
     /// Whether there is a queue with workers and scheduled records, and whether it has `order=key`.
     pub queue: Option<bool>,
-    /// Whether the brokers enforce ACLs, and those of the services come and go.
+    /// Whether the brokers enforce ACLs, and the ACLs of the services are added and removed.
     pub acls: bool,
-    /// Whether they also have TLS, among each other and for the clients of the library, which log in.
+    /// Whether the brokers also use TLS, among each other and for clients of the library, which authenticate.
     pub logins: bool,
     /// How many client machines each broker has.
     pub clients: usize,
@@ -59,7 +59,7 @@ pub struct Plan {
     pub network: NetworkPlan,
     /// The faults of the disk.
     pub disk: DiskPlan,
-    /// The faults of brokers in a cluster that are still heard.
+    /// The faults that leave a broker of a cluster running and sending heartbeats.
     pub sickness: SicknessPlan,
     /// Corruption that no log can prevent. Runs with corruption have no other disk faults.
     pub damage: Option<Damage>,
@@ -80,8 +80,8 @@ pub struct Sizes {
     pub tail_bytes: u64,
     /// Batches of this size or more are written directly to their segment.
     pub direct_write_bytes: usize,
-    /// How many descriptors a broker has above the minimum for its start; `None` is the default of the
-    /// broker.
+    /// How many descriptors a broker may open beyond the minimum that its start needs; `None` is the default
+    /// of the broker.
     pub open_files: Option<usize>,
 }
 
@@ -114,9 +114,9 @@ impl TopicPlan {
 pub struct NodePlan {
     /// The lives of the broker, one after another.
     pub lives: Vec<LifePlan>,
-    /// How much faster than real time its monotonic clock runs, in parts per million.
+    /// How much faster than real time the broker's monotonic clock runs, in parts per million.
     pub clock_fast_ppm: i64,
-    /// Whether it gets an empty disk after its first life.
+    /// Whether the broker gets an empty disk after its first life.
     pub loses_disk: bool,
 }
 
@@ -181,9 +181,9 @@ pub struct LifePlan {
     pub killed_starts: Vec<KilledStart>,
     /// How long the clients work, in virtual time.
     pub length: Duration,
-    /// The life ends earlier if there were this many acknowledgements.
+    /// The life ends early after this many acknowledgements.
     pub acks: Option<u64>,
-    /// How it ends.
+    /// How the life ends.
     pub end: Death,
     /// The end comes after this many further polls, so that it can happen at any await.
     pub end_polls: u64,
@@ -192,12 +192,12 @@ pub struct LifePlan {
 /// A start that is killed.
 #[derive(Clone, Copy, Debug)]
 pub struct KilledStart {
-    /// The start is killed after this many folder entries were made, renamed or removed. This finds changes
-    /// in a wrong order.
+    /// The start is killed after this many directory entries were created, renamed or removed. This finds
+    /// changes in a wrong order.
     pub changes: Option<u64>,
-    /// How many polls later it is killed.
+    /// How many polls later the start is killed.
     pub polls: u64,
-    /// How it ends.
+    /// How the process ends.
     pub death: Death,
     /// Whether the disk has the faults of the plan, so that the start may fail by itself.
     pub faults: bool,
@@ -291,7 +291,7 @@ pub struct DiskPlan {
     pub capacity_bytes: Option<u64>,
 }
 
-/// Faults that come and go on every broker of a cluster, beside all others.
+/// Faults that begin and end on every broker of a cluster, in addition to all other faults.
 #[derive(Clone, Debug, Default)]
 pub struct SicknessPlan {
     /// Whether the disk hangs.
@@ -355,8 +355,8 @@ impl Plan {
     }
 }
 
-/// On a full disk, the metadata log has an eighth of a journal file. With files of this size, that is enough
-/// for the commits of one start.
+/// On a full disk, the metadata log may use an eighth of a journal file. With files of this size, that is
+/// enough for the commits of one start.
 pub const ROOMY_JOURNAL_FILE_BYTES: u64 = 1 << 20;
 
 /// With its key and headers, this value gives a batch of exactly the default limit.

@@ -28,7 +28,7 @@ pub struct Order {
     pub mutant: Option<&'static str>,
     /// Whether to run twice and compare the traces.
     pub twice: bool,
-    /// How many of the last events are kept. Each run becomes slower with them.
+    /// How many of the last events are kept. Keeping events slows a run down.
     pub events: usize,
     /// The run has only this incident, on a cluster with little other work.
     pub bare: Option<Incident>,
@@ -57,7 +57,7 @@ pub struct RunOutcome {
     pub trace_hash: u64,
     /// Rare states, and how often they were reached.
     pub reached: BTreeMap<&'static str, u64>,
-    /// The last events in words.
+    /// The last events, as text.
     pub events: Vec<String>,
     /// Records that were acknowledged.
     pub acked: u64,

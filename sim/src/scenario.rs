@@ -91,8 +91,8 @@ impl Scenario {
         true
     }
 
-    /// Checks the data directory after a life. On a reliable disk there must be no damage, however the life
-    /// ended.
+    /// Checks the data directory after a life. On a reliable disk there must be no corruption, however the
+    /// life ended.
     pub async fn check(&self, broker: &Broker) -> bool {
         match broker.check().await {
             Err(why) if self.plan.trust() == Trust::Sound => self.refused("checking the data folder", &why),
@@ -213,8 +213,8 @@ impl Scenario {
         });
     }
 
-    /// The end of a run, without faults: every request gets a reply, all acknowledged records are there, and
-    /// a second recovery changes nothing.
+    /// The end of a run, without faults: every request gets a reply, all acknowledged records are readable,
+    /// and a second recovery changes nothing.
     async fn final_checks(&self, rng: &mut Rng) -> bool {
         marks::note("the final checks, without faults");
         self.context.finish();
@@ -283,7 +283,8 @@ impl Scenario {
         self.read_own_topics().await
     }
 
-    /// Reads the topics that have their own checks. Each gets some records more, which must succeed.
+    /// Reads the topics that have their own checks. Also writes some more records to each, which must
+    /// succeed.
     pub async fn read_own_topics(&self) -> bool {
         let Some(client) = self.context.in_time("connecting", connect(&self.context.addresses())).await
         else {
@@ -337,7 +338,7 @@ impl Scenario {
             if copy == 2 {
                 let (shards, polls) = (rng.within(1..5) as usize, rng.any_magnitude(50..5_000));
                 let death = *rng.pick(&[Death::Kill, Death::PowerOff]);
-                // A power failure would take back what a killed broker has not synced, on this copy only.
+                // A power failure would lose what a killed broker has not synced, and only on this copy.
                 let death = if ended == Death::Kill { Death::Kill } else { death };
                 let killed = KilledStart { changes: None, polls, death, faults: false };
                 if let Started::Refused(why) = broker.start_and_kill(shards, &killed).await {

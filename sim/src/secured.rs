@@ -11,7 +11,7 @@ use ringlog_reactor::fs;
 use crate::plan::Plan;
 
 const PASSWORD: &str = "that of the admin";
-/// Clients renew their logins during the faults.
+/// The lifetime of an authentication. It is short, so that clients authenticate again during the faults.
 const LOGIN_LIFETIME: Duration = Duration::from_secs(30);
 
 static FOR_CLIENTS: LazyLock<Authority> = LazyLock::new(|| Authority::new("clients"));
@@ -41,7 +41,7 @@ pub fn config_of(plan: &Plan) -> SecurityConfig {
 }
 
 /// Writes the files that the settings name, on the machine `host`. Its disk may be a new one. If a file
-/// cannot be written, the start fails and says why.
+/// cannot be written, the start fails and reports why.
 pub async fn write_files(config: &SecurityConfig, host: &str) {
     let files: [(_, &dyn Fn() -> String); 5] = [
         (&config.admin_password_file, &|| PASSWORD.to_owned()),
@@ -68,7 +68,7 @@ pub fn admin() -> ClientBuilder {
     Client::builder().tls(tls()).login(Login::password("admin", PASSWORD))
 }
 
-/// A client with a certificate, for which the ACLs hold.
+/// A client with a certificate, to which the ACLs apply.
 pub fn service() -> ClientBuilder {
     let own = FOR_CLIENTS.issue("service", &[]);
     Client::builder().tls(tls().certificate(&own, &own).expect("it has its key"))

@@ -34,7 +34,7 @@ pub fn remaining(context: &Context, disk: &SimDisk) -> Remaining {
 /// Parses the path `…/topics/<name>@<id>/<partition>/<base offset>.log`, and returns the id, the partition
 /// and the base offset.
 fn parse(path: &Path) -> Option<(u64, u32, i64)> {
-    // This runs for each file after each change of a folder, and the parts of a `Path` are slow.
+    // This runs for each file after each change of a directory, and splitting a `Path` is slow.
     let (folder, base) = path.to_str()?.strip_suffix(".log")?.rsplit_once('/')?;
     let (topic, partition) = folder.rsplit_once('/')?;
     Some((topic.rsplit_once('@')?.1.parse().ok()?, partition.parse().ok()?, base.parse().ok()?))

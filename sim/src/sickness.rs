@@ -1,5 +1,6 @@
-//! Faults during the lives of a cluster's brokers that leave a broker running and heard. They come and go on
-//! all brokers at once, beside the other faults. So no time limit holds, but nothing may be lost.
+//! Faults during the lives of a cluster's brokers that leave a broker running and sending heartbeats. They
+//! begin and end on all brokers at once, in addition to the other faults. So no time limit holds, but nothing
+//! may be lost.
 
 use std::net::IpAddr;
 use std::num::NonZeroU64;
@@ -38,7 +39,7 @@ pub fn stop(scenario: &Scenario) {
     widen_links(scenario);
 }
 
-/// A wrong MTU, or a rate that is enough for heartbeats.
+/// Draws a bottleneck: a wrong MTU, or a rate that is only enough for heartbeats.
 pub fn some_bottleneck(rng: &mut Rng) -> Bottleneck {
     match NonZeroU64::new(rng.any_magnitude(2_000..20_000)) {
         Some(rate) if rng.once_in(3) => Bottleneck::BytesPerSecond(rate),
@@ -54,7 +55,7 @@ async fn come_and_go(scenario: Rc<Scenario>, begin: Begin, end: End, mut rng: Rn
     loop {
         sleep(Duration::from_millis(rng.within(0..longest))).await;
         begin(&scenario, &mut rng);
-        // Most last long enough for a broker to step aside.
+        // Most of these faults last long enough for a broker to give up its partitions.
         sleep(Duration::from_millis(rng.within(0..longest))).await;
         end(&scenario);
     }

@@ -34,7 +34,7 @@ pub fn run_all(
     tally
 }
 
-/// Repeats a run, and keeps its last `events`.
+/// Repeats a run, and keeps this many of its last events.
 pub fn repeat(outcome: &RunOutcome, events: usize) -> RunOutcome {
     let order = Order { events, twice: false, ..outcome.order };
     let mut repeated = None;

@@ -1,4 +1,4 @@
-//! Invariant 1: acknowledged records and topics are there unchanged after any crash.
+//! Invariant 1: acknowledged records and topics survive any crash unchanged.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ fn must_be_there(facts: &Facts<'_>, ack: &Sighting, census: &Census, at: Nanos) 
     let sent = facts.sent_at(ack.stamp.record);
     let still = durable
         || !facts.crashed_within(census.place.topic, sent, at) && ack.at + COMMIT_WITHIN < census.begun;
-    // Records that retention removed, or that are in a part reported as damaged, may be missing.
+    // Records that retention removed, or that are in a part reported as corrupt, may be missing.
     let retains = facts.topics.get(&census.place.topic).is_some_and(|life| life.made.retains());
     let retired = retains && ack.offset < census.start;
     ack.at <= census.begun && still && !retired && !census.damaged

@@ -78,12 +78,12 @@ pub fn check(history: &History, _: &Facts<'_>) -> Result<(), Violation> {
     Ok(())
 }
 
-/// `got`: the offset of the newest record of the key that the reader got.
+/// Checks one key. `got` is the offset of the newest record of that key that the reader received.
 fn check_key(all: &OfKey<'_>, reading: &Reading, got: Option<i64>) -> Result<(), String> {
     let passed = |sent: &&&Sent| sent.offset.is_some_and(|offset| offset < reading.last);
     let Some(newest) = all.iter().filter(passed).max_by_key(|sent| sent.offset) else { return Ok(()) };
     let newest_offset = newest.offset.unwrap_or_default();
-    // Compaction may have removed it because of a later one, or one that may be in the log.
+    // Compaction may have removed `newest` because of a later record, or one with an unknown offset.
     let may_be_replaced = all
         .iter()
         .any(|sent| sent.at < reading.ended && sent.offset.is_none_or(|offset| offset > newest_offset));

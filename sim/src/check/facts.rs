@@ -144,12 +144,13 @@ impl<'a> Facts<'a> {
         }));
     }
 
-    /// Whether something that was seen in a topic at this time certainly belongs to that topic.
+    /// Whether an event that was seen in a topic at this time certainly belongs to that topic, and not to a
+    /// later one with the same name.
     pub fn is_clear(&self, topic: u64, at: Nanos) -> bool {
         self.topics.get(&topic).is_some_and(|life| life.deleting.is_none_or(|deleting| at < deleting))
     }
 
-    /// Whether the record must still be there after a crash.
+    /// Whether the record must survive a crash.
     pub fn is_durable(&self, sighting: &Sighting) -> bool {
         match sighting.by {
             By::Ack(ack) => ack == Ack::Disk,

@@ -1,7 +1,7 @@
-//! Invariant 13: a consumer group never goes back in a partition.
+//! Invariant 13: the offset of a consumer group in a partition never decreases.
 //!
-//! The members of a run only move forward. So an offset before an earlier one shows that a commit was lost,
-//! or that a member has committed after its partition was given to another one.
+//! The members of a run only move forward. So a decreasing offset shows that a commit was lost, or that a
+//! member has committed after its partition was given to another one.
 
 use std::collections::BTreeMap;
 

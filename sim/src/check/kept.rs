@@ -12,7 +12,7 @@ use crate::history::{Event, History, Nanos, Place, SegmentGone, Trust};
 use crate::invariant::{Invariant, Violation};
 
 /// After a start, the first round of retention removes segments that already expired in an earlier life. This
-/// is the longest time until then, in nanoseconds.
+/// is the longest time until that round, in nanoseconds.
 const LEFTOVERS_WITHIN: Nanos = 25_000_000_000;
 
 pub fn check(history: &History, facts: &Facts<'_>) -> Result<(), Violation> {

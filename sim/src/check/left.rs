@@ -1,6 +1,6 @@
 //! Invariant 10, second part: old segments are removed within the time in `docs/on_disk.md`.
 //!
-//! This is checked at the end of a life without faults. The checker looks at which offsets the logs begin.
+//! This is checked at the end of a life without faults. The checker uses the start offsets of the logs.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,9 @@ use super::facts::{Facts, Sighting};
 use crate::history::{Event, History, Nanos, Remaining};
 use crate::invariant::{Invariant, Violation};
 
-/// How much longer than one grain a record may stay after its time.
+/// How long a record may stay after its retention time, in addition to one grain.
 const ROUNDS_MS: i64 = 30_000;
-/// The shortest grain; `docs/on_disk.md` defines it.
+/// The shortest grain. A grain is a tenth of `retention.ms`; see `docs/on_disk.md`.
 const LEAST_GRAIN_MS: i64 = 10_000;
 /// How long a round of retention may take, including the removal of files.
 const SLACK_MS: i64 = 3_000;

@@ -37,7 +37,7 @@ pub fn check(history: &History, facts: &Facts<'_>) -> Result<(), Violation> {
     Ok(())
 }
 
-/// If one broker of a cluster fails, clients go on with the others soon.
+/// Checks that clients soon continue with the other brokers if one broker of a cluster fails.
 fn followed_in_time(history: &History) -> Result<(), Violation> {
     for (at, event) in history.events() {
         if let Event::Exchanged { place, took, limit } = event

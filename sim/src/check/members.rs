@@ -1,5 +1,5 @@
 //! Invariant 13, for the members of consumer groups: a partition has one reader at a time, and a member that
-//! has gone loses its place.
+//! has left is removed from the group.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,8 @@ pub fn check(history: &History, _: &Facts<'_>) -> Result<(), Violation> {
     checked.map_err(|seen| Violation::new(Invariant::Groups, seen))
 }
 
-/// With the newer protocol, a member gets a partition when the last reader has given it back, or is lost.
+/// With the newer protocol (KIP-848), a member gets a partition only after the previous reader has released
+/// it, or its session has expired.
 fn one_reader(history: &History) -> Result<(), String> {
     let mut readers: BTreeMap<(&str, u32), (&[Place], Nanos)> = BTreeMap::new();
     for (at, event) in history.events() {
@@ -44,14 +45,14 @@ fn one_reader(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// With the classic protocol, a generation has only members that have asked for a place in it, and the others
-/// learn at once that a member has left.
+/// With the classic protocol, a generation has only members that have asked to join it, and the others learn
+/// at once that a member has left.
 ///
-/// As in Kafka, a leave is not stored before the next generation is. So the next coordinator does not know of
-/// it until the member's session ends. In a cluster, the coordinator may change at any time.
+/// As in Kafka, a leave is stored only with the next generation. So the next coordinator does not know of it
+/// until the member's session ends. In a cluster, the coordinator may change at any time.
 fn places_are_lost(history: &History) -> Result<(), String> {
     let mut generations: BTreeMap<(&str, i32), &[String]> = BTreeMap::new();
-    // How often each member has asked for a place and got one, and when it has left.
+    // For each member: how often it has asked to join, how often it was admitted, and when it left.
     let mut members: BTreeMap<(&str, &str), (u32, u32, Nanos)> = BTreeMap::new();
     let mut last_end = 0;
     for (at, event) in history.events() {

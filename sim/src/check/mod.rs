@@ -27,7 +27,7 @@ use facts::Facts;
 /// A checker returns the first violation of its invariant.
 type Checker = fn(&History, &Facts<'_>) -> Result<(), Violation>;
 
-/// Liveness is last, because it needs a complete run.
+/// All checkers. Liveness is last, because it needs a complete run.
 const CHECKERS: [Checker; 18] = [
     reads::check,
     offsets::check,

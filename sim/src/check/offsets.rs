@@ -20,7 +20,7 @@ pub fn check(history: &History, facts: &Facts<'_>) -> Result<(), Violation> {
     let mut place_of: BTreeMap<RecordId, &Sighting> = BTreeMap::new();
     for sighting in facts.sightings.iter().filter(|seen| facts.is_clear(seen.place.topic, seen.at)) {
         let seen = at_offset.entry((sighting.place, sighting.offset)).or_default();
-        // Of equal sightings, the first and the last are enough, separately for durable and volatile ones.
+        // Keeps only the first and the last of equal sightings, separately for durable and volatile ones.
         match seen.iter().rposition(|old| same(facts, old, sighting)) {
             Some(last) if seen[..last].iter().any(|old| same(facts, old, sighting)) => seen[last] = sighting,
             _ => seen.push(sighting),

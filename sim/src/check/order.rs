@@ -44,7 +44,7 @@ fn subscriptions(facts: &Facts<'_>) -> Result<(), Violation> {
 
 /// A log has every offset from its start to its end, and the records of each producer in order. Records with
 /// an unknown outcome are not checked: they may have arrived late, over a connection that the client had
-/// given up.
+/// abandoned.
 fn log(facts: &Facts<'_>, census: &Census) -> Result<(), Violation> {
     let mut last: BTreeMap<u32, (i64, Stamp)> = BTreeMap::new();
     let mut expected = census.start;

@@ -2,7 +2,7 @@
 //! position.
 //!
 //! Censuses show which other records were in the log. They are taken later. But if a census has a record
-//! before the reader's first offset, that record was there when the reader began.
+//! before the reader's first offset, that record was in the log when the reader began.
 
 use std::collections::{BTreeMap, BTreeSet};
 

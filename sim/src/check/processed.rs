@@ -12,7 +12,7 @@ use crate::invariant::{Invariant, Violation};
 
 pub fn check(history: &History, _: &Facts<'_>) -> Result<(), Violation> {
     let mut has_started = false;
-    // The jobs that were sent after the start, and are not processed; and those that are acknowledged.
+    // `open`: jobs that were sent after the start and are not processed yet. `acked`: acknowledged jobs.
     let (mut open, mut acked) = (BTreeSet::new(), BTreeSet::new());
     for (at, event) in history.events() {
         let Event::Job(job) = event else { continue };

@@ -1,7 +1,7 @@
-//! Invariants 17 to 23, of a queue.
+//! Invariants 17 to 23, which are about queues.
 //!
 //! A leader that has been replaced may still deliver a record, but it cannot confirm an outcome. So the
-//! confirmed outcomes show whether a record came back.
+//! confirmed outcomes show whether a record was delivered again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,7 +67,7 @@ impl Seen {
         has_order: bool,
         letters: &BTreeSet<Record>,
     ) -> Result<(), Violation> {
-        // By key: the last record that needed an acknowledgement, and when that was first sent.
+        // `before` has, by key, the last record that needed an acknowledgement, and when that was first sent.
         let (mut numbers, mut before) = (BTreeSet::new(), BTreeMap::new());
         for &Stored { record, number, key, is_dated } in records {
             require(numbers.insert(number), Invariant::InTime, || {

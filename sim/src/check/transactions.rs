@@ -1,4 +1,4 @@
-//! Invariant 14: of a transaction, readers of committed records see all records or none, and each once. One
+//! Invariant 14: readers of committed records see all records of a transaction or none, and each once. One
 //! producer at a time has a transactional id. Offsets of a consumer group are committed with the records of
 //! their transaction, so each record is copied once.
 
@@ -69,7 +69,7 @@ pub fn check(history: &History, _: &Facts<'_>) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks the sources of all copies of a partition, from the first on.
+/// Checks that the source offsets of a partition's copies increase, and skip no committed record.
 fn check_copies(
     committed: &BTreeSet<Spot>,
     (topic, partition): (&str, u32),

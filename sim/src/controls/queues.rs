@@ -1,4 +1,4 @@
-//! The changes of a history for the invariants of a queue.
+//! The controls for the invariants of a queue: changes of a history that the checker must find.
 
 use crate::history::{Event, Fate, History, Stored, Task};
 
@@ -12,7 +12,7 @@ fn tasks(history: &mut History) -> impl Iterator<Item = &mut Task> {
 /// The records, whether the queue has key order, and the dead letters.
 type End<'a> = (&'a mut Vec<Stored>, &'a mut bool, &'a mut Vec<(u32, i64)>);
 
-/// The records, the order and the dead letters of the first end of the queue.
+/// The fields of the first `Task::NoneLeft` event: the records, the key order and the dead letters.
 fn end(history: &mut History) -> Option<End<'_>> {
     tasks(history).find_map(|task| match task {
         Task::NoneLeft { records, has_order, letters } if records.len() > 12 => {

@@ -17,12 +17,12 @@ use crate::random::Rng;
 use crate::workloads::connect;
 use crate::workloads::pulse::Pulse;
 
-/// How long a start may take that is not ended before.
+/// A start that must be refused has failed within this time.
 const REFUSED_WITHIN: Duration = Duration::from_secs(60);
 
 /// A new machine is started with the number of a broker that runs, and with an empty disk or a copy of that
-/// broker's. Some of its starts are ended early. If that broker leads the metadata quorum, no other one
-/// refuses the new machine, and it waits.
+/// broker's. Some of its starts are ended early. If that broker leads the metadata quorum, no other broker
+/// refuses the new machine, which then waits.
 pub async fn number_twice(members: &mut Members, rng: &mut Rng) -> Result<(), String> {
     let (node, _) = members.choose(rng);
     let wrong = members.add_double(node.node, rng);
@@ -150,8 +150,8 @@ pub async fn late(members: &mut Members, rng: &mut Rng) -> Result<(), String> {
     pulse.end().await
 }
 
-/// A broker gets a copy of its disk that was taken while it ran, so no start is missing in it. The others
-/// have all records meanwhile.
+/// A broker gets a copy of its disk that was taken while it ran, so no start is missing in it. The other
+/// brokers keep all records meanwhile.
 pub async fn running_copy(members: &Members, rng: &mut Rng) -> Result<(), String> {
     let (node, _) = members.choose_often_controller(rng).await;
     let pulse = Pulse::begin(&node.context).await?;
@@ -175,8 +175,8 @@ pub async fn copy_while_running(node: &Scenario, rng: &mut Rng) -> SimDisk {
     copy
 }
 
-/// The first broker gets an empty disk, and the command line with which a cluster begins that grows later: it
-/// names only this broker. The others call it, so it must join them, and not found a second cluster.
+/// The first broker gets an empty disk, and starts with a node list that names only itself, like the founder
+/// of a cluster. The other brokers connect to it, so it must join them, and not found a second cluster.
 pub async fn emptied_founder(members: &Members, rng: &mut Rng) -> Result<(), String> {
     let node = &members.all()[0];
     let pulse = Pulse::begin(&node.context).await?;

@@ -56,7 +56,7 @@ pub async fn new_machines(members: &mut Members, rng: &mut Rng) -> Result<(), St
     blackout(members, rng).await
 }
 
-/// Moves all replicas away from a broker, ends it, and removes it.
+/// Decommissions a broker: moves all replicas away from it, ends it, and removes it.
 async fn remove(members: &mut Members, node: &Scenario, rng: &mut Rng) -> Result<(), String> {
     let number = node.node + 1;
     change(node, &ChangeCluster::Empty { node: number }).await?;
@@ -65,7 +65,7 @@ async fn remove(members: &mut Members, node: &Scenario, rng: &mut Rng) -> Result
     change(node, &ChangeCluster::Remove { node: number }).await
 }
 
-/// Makes a change, as an operator does who repeats the command.
+/// Changes the cluster, and repeats the request after an error, as an operator does.
 async fn change(node: &Scenario, change: &ChangeCluster) -> Result<(), String> {
     let client = connect(&node.context.addresses()).await;
     let until = now() + CHANGED_WITHIN;

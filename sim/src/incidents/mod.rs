@@ -1,8 +1,8 @@
-//! What operators do wrong, and what machines do, to a cluster in which everything else is sound: one
-//! incident after the other, while clients work.
+//! Incidents: mistakes of operators and failures of machines in a cluster that is otherwise healthy. They
+//! happen one after the other, while clients work.
 //!
-//! Before each incident, every broker runs and every replica is in sync. So it is known what must go on
-//! during the incident, and afterwards everything must be whole again without any help.
+//! Before each incident, every broker runs and every replica is in sync. So it is known what must keep
+//! working during the incident, and afterwards the cluster must recover without any help.
 
 mod disks;
 mod machines;
@@ -28,7 +28,7 @@ pub async fn run(members: &mut Members, rng: &mut Rng) -> Result<(), String> {
     for incident in &plan.incidents {
         members.healed().await?;
         let context = &members.all()[0].context;
-        // The administrator may not have had the time to create them.
+        // The administrator may not have had the time to create the topics.
         let made = async {
             while context.topics().len() < plan.topics.len() {
                 sleep(Duration::from_millis(100)).await;
@@ -58,7 +58,7 @@ pub async fn run(members: &mut Members, rng: &mut Rng) -> Result<(), String> {
             Incident::FullJournals => space::full_start(members, true, rng).await,
             Incident::RunningCopy => disks::running_copy(members, rng).await,
             Incident::NoInodes => sickness::no_inodes(members, rng).await,
-            // `run_last` has it.
+            // `run_last` runs this incident.
             Incident::RestoredLeader => Ok(()),
         };
         ended.map_err(|why| format!("{incident:?}: {why}"))?;
@@ -66,7 +66,7 @@ pub async fn run(members: &mut Members, rng: &mut Rng) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs the incident of the plan that no check of the history may follow, if there is one.
+/// Runs the incident that must come after all checks of the history, if the plan has one.
 ///
 /// # Errors
 /// If acknowledged records have vanished.

@@ -3,7 +3,7 @@
 //! back, they must not vanish: each is in the log, in a replica that refuses to follow, or in a side file.
 //!
 //! Offsets are used twice here, which every checker of the history forbids. So this incident comes after the
-//! final checks, and has a topic that the history does not know.
+//! final checks, and uses a topic that is not in the history.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -27,7 +27,7 @@ const SEPARATOR: char = '#';
 /// In this time, running brokers elect leaders, and compare and cut their logs.
 const SETTLED_WITHIN: Duration = Duration::from_secs(15);
 
-/// Runs the incident. Afterwards, the cluster need not be whole.
+/// Runs the incident. Afterwards, the cluster need not be healthy.
 pub async fn restored_leader(members: &Members, rng: &mut Rng) -> Result<(), String> {
     let client = connect(&members.all()[0].context.addresses()).await;
     client.admin().create_topic(TOPIC).partitions(1).send().await.map_err(|error| error.to_string())?;
@@ -49,7 +49,7 @@ pub async fn restored_leader(members: &Members, rng: &mut Rng) -> Result<(), Str
         end(node, rng).await?;
     }
     restored.broker.host().replace_disk(copy);
-    // A start may wait for another one, or be refused.
+    // A broker's start may wait for another broker, or be refused.
     let _starts = [restored, behind].map(|node| start_later(node, rng));
     sleep(SETTLED_WITHIN).await;
     if rng.once_in(2) {
@@ -66,7 +66,7 @@ fn start_later(node: &Rc<Scenario>, rng: &mut Rng) -> impl Sized + use<> {
     spawn(async move { node.broker.start(shards).await })
 }
 
-/// Sends records with unique values, and adds those to `acked`.
+/// Sends records with unique values, and adds the acknowledged values to `acked`.
 async fn send_some(producer: &Producer, acked: &mut Vec<String>, rng: &mut Rng) -> Result<(), String> {
     for _ in 0..rng.any_magnitude(1..100) {
         let value = format!("{SEPARATOR}{:016x}{SEPARATOR}", rng.next());

@@ -1,6 +1,6 @@
-//! A broker is heard, and cannot do its work: its disk hangs, is slow or has lost the data directory, its
-//! records do not reach the others, or it gets little CPU time. Clients must go on with the others soon, and
-//! a broker that can work must keep its partitions.
+//! A broker sends heartbeats, but cannot do its work: its disk hangs, is slow or has lost the data directory,
+//! its records do not reach the others, or it gets little CPU time. Clients must soon continue with the other
+//! brokers, and a broker that can work must keep its partitions.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,18 +21,18 @@ use crate::workloads::pulse::{Demand, Pulse};
 
 /// What clients demand while one broker is sick. Each record needs large packets.
 const SICK: Demand = Demand { within: Duration::from_secs(5), value_bytes: 2 * LARGEST_PACKET };
-/// A leader whose followers still make progress stays for longer.
+/// The limit for a slow link is higher, because a leader whose followers still make progress stays leader for
+/// longer.
 const SLOW_LINK: Demand = Demand { within: Duration::from_secs(15), ..SICK };
-/// What clients demand while brokers are slow, and no other one could do better.
+/// What clients demand while brokers are slow, and no other broker could do better.
 const SLOW: Demand = Demand { within: Duration::from_secs(30), value_bytes: 0 };
-/// The limits hold for one fault at a time. A leader does not hand over to a broker that has come back within
-/// this time.
+/// The pause before an incident, because the time limits hold for one fault at a time. A leader does not hand
+/// over to a broker that has returned within this time.
 const SETTLED_AFTER: Duration = Duration::from_secs(5);
 /// Within this time, the cluster knows that a broker has lost its data directory, or lacks a replica.
 const NOTICED_WITHIN: Duration = Duration::from_secs(10);
 
-/// The operations of one disk neither end nor fail, for up to minutes. An operator may start the broker again
-/// meanwhile.
+/// The operations of one disk hang, for up to minutes. An operator may restart the broker meanwhile.
 pub async fn hung_disk(members: &Members, rng: &mut Rng) -> Result<(), String> {
     let (node, _) = members.choose_often_controller(rng).await;
     let pulse = begin(&node, SICK, rng).await?;
@@ -93,8 +93,8 @@ pub async fn bottleneck(members: &Members, rng: &mut Rng) -> Result<(), String> 
 }
 
 /// One broker runs only in short slices, or all do at the same times, as on one overloaded machine. A broker
-/// must not take its own pauses for the silence of others. So only a broker that stands still while the
-/// others run may lose its partitions.
+/// must not mistake its own pauses for the silence of other brokers. So only a broker that is paused while
+/// the others run may lose its partitions.
 pub async fn starved(members: &Members, rng: &mut Rng) -> Result<(), String> {
     let (node, _) = members.choose_often_controller(rng).await;
     let is_alone = rng.once_in(2);
@@ -122,7 +122,7 @@ pub async fn starved(members: &Members, rng: &mut Rng) -> Result<(), String> {
 pub async fn removed_directory(members: &Members, rng: &mut Rng) -> Result<(), String> {
     let (node, others) = members.choose_often_controller(rng).await;
     let admin = connect(&[others[0].broker.address()]).await.admin();
-    // With records, the next checkpoint fails soon. An idle broker must look for its directory.
+    // With records, the next checkpoint fails soon. An idle broker must check that its directory exists.
     let pulse = if rng.once_in(2) { Some(begin(&node, SICK, rng).await?) } else { None };
     sleep(SETTLED_AFTER).await;
     assert!(node.broker.host().disk().remove_all(DATA_DIR), "a running broker has a data directory");
@@ -146,7 +146,7 @@ pub async fn removed_directory(members: &Members, rng: &mut Rng) -> Result<(), S
 }
 
 /// A broker cannot create files, while a topic is created that has a partition for each broker. The others
-/// must lead them all. The history does not know the topic, so it is deleted again.
+/// must lead them all. The topic is not in the history, so it is deleted again.
 pub async fn no_inodes(members: &Members, rng: &mut Rng) -> Result<(), String> {
     const TOPIC: &str = "without-inodes";
     let (node, others) = members.choose_often_controller(rng).await;
@@ -170,7 +170,8 @@ pub async fn no_inodes(members: &Members, rng: &mut Rng) -> Result<(), String> {
     client.admin().delete_topic(TOPIC).await.map_err(|error| error.to_string())
 }
 
-/// Begins a pulse, and waits a little, so that the fault meets its records in any state.
+/// Starts a `Pulse` client, and waits a little, so that its records may be in any state when the fault
+/// begins.
 async fn begin(node: &Scenario, demand: Demand, rng: &mut Rng) -> Result<Pulse, String> {
     sleep(SETTLED_AFTER).await;
     let pulse = Pulse::demanding(&node.context, demand).await?;

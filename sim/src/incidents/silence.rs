@@ -1,5 +1,5 @@
 //! A broker is silent for a while: it hangs, its machine has no power, or the other brokers do not hear it.
-//! Clients must go on with the others soon.
+//! Clients must soon continue with the other brokers.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::plan::Death;
 use crate::random::Rng;
 use crate::workloads::pulse::Pulse;
 
-/// The process stands still, as after SIGSTOP. Its connections stay open.
+/// The process is paused, as after SIGSTOP. Its connections stay open.
 pub async fn hang(members: &Members, rng: &mut Rng) -> Result<(), String> {
     let (node, _) = members.choose(rng);
     let pulse = Pulse::begin(&node.context).await?;
@@ -22,7 +22,7 @@ pub async fn hang(members: &Members, rng: &mut Rng) -> Result<(), String> {
     pulse.end().await
 }
 
-/// The machine is gone without a word, and comes back later.
+/// The machine loses power without closing its connections, and starts again later.
 pub async fn lost_power(members: &Members, rng: &mut Rng) -> Result<(), String> {
     let (node, _) = members.choose(rng);
     let pulse = Pulse::begin(&node.context).await?;

@@ -14,14 +14,14 @@ use crate::plan::ROOMY_JOURNAL_FILE_BYTES;
 use crate::random::Rng;
 use crate::workloads::connect;
 
-/// The topic that takes the space. The history does not know it.
+/// The topic that fills the disk. It is not in the history.
 const BALLAST: &str = "ballast";
 /// A deleted topic is gone from a running broker's disk within this time.
 const FREED_WITHIN: Duration = Duration::from_secs(60);
 
 /// A broker ends, and other files take all free space. After its start, the files of a deleted topic must be
 /// removed. With `is_full_early`, the disk is full before the end, so that the journals fill with records
-/// that no segment has space for. Then it may happen to all brokers.
+/// that no segment has space for. In that case, all brokers may be affected.
 pub async fn full_start(members: &Members, is_full_early: bool, rng: &mut Rng) -> Result<(), String> {
     let (node, _) = members.choose(rng);
     let is_alone = !is_full_early || rng.once_in(2);
@@ -64,7 +64,7 @@ pub async fn full_start(members: &Members, is_full_early: bool, rng: &mut Rng) -
     Ok(())
 }
 
-/// Does what the log of a broker says when its metadata log has used up its room.
+/// Frees space as an operator would, when a broker logs that its metadata log has no space left.
 async fn free_space_when_asked(full: Vec<Rc<Scenario>>) {
     let asked = || full[0].world.reached().get("operator asked to free space").copied();
     let before = asked();
@@ -82,7 +82,7 @@ fn take_free_space(node: &Scenario) {
     node.broker.host().disk().set_faults(DiskFaults { full_after_bytes: Some(0), ..DiskFaults::default() });
 }
 
-/// Ends early if a record is not acknowledged soon.
+/// Writes records to fill the disk. Ends early if a record is not acknowledged soon.
 async fn write_ballast(producer: &Producer, partitions: u32, records: u32) {
     for number in 0..records {
         let record = Record::new(vec![0; 1_500]).partition(number % partitions);
@@ -93,7 +93,7 @@ async fn write_ballast(producer: &Producer, partitions: u32, records: u32) {
     }
 }
 
-/// Repeats the request, as an operator does.
+/// Deletes the ballast topic. Repeats the request after an error, as an operator does.
 async fn delete_ballast(client: &Client) -> Result<(), String> {
     let until = now() + FREED_WITHIN;
     loop {
@@ -105,7 +105,7 @@ async fn delete_ballast(client: &Client) -> Result<(), String> {
     }
 }
 
-/// More shards than before would need space for more journals.
+/// Starts a broker with as many shards as before. More shards would need space for more journals.
 async fn start_as_before(node: Rc<Scenario>) -> Result<(), String> {
     node.set_name(true);
     match node.broker.start(node.broker.shards()).await {

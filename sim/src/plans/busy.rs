@@ -2,7 +2,7 @@
 //! journal file several times. The broker ends while they work.
 //!
 //! A broker that ends while it is idle loses little, even if it has bugs. So a life ends here after a number
-//! of acknowledgements, and not after a time: directly after clients got a promise.
+//! of acknowledgements, and not after a time: directly after clients got an acknowledgement.
 
 use std::time::Duration;
 

@@ -48,7 +48,7 @@ pub fn draw(seed: u64) -> Plan {
     let mut rng = Rng::new(seed ^ 0x1E_7E15);
     if plan.nodes.len() > 1 && rng.once_in(2) {
         plan.lives_mut().for_each(|life| life.is_earlier = rng.once_in(2));
-        // Otherwise the cluster could begin with the newest level, and refuse the later lives.
+        // Otherwise the cluster could begin with the newest feature level, and refuse the later lives.
         plan.nodes[0].lives[0].is_earlier = true;
     }
     // Kafka clients name topics without their ids, so another topic must not get the same name.
@@ -57,7 +57,7 @@ pub fn draw(seed: u64) -> Plan {
     plan.compaction = plan.damage.is_none() && rng.once_in(3);
     // Kafka clients never pause for long, and this incident takes up to ten minutes.
     plan.kafka_clients &= !plan.incidents.contains(&Incident::SlowDisk);
-    // A disk with corruption may lose their records, or the offsets of their group.
+    // A disk with corruption may lose the records of the services, or the offsets of their group.
     let may_have_services = plan.damage.is_none() && !plan.incidents.contains(&Incident::SlowDisk);
     plan.services = may_have_services && Rng::new(seed ^ 0x5E_271CE).once_in(4);
     // Earlier releases have no ACLs. And a start must be able to write and read the file with a password.
@@ -93,7 +93,7 @@ pub fn draw_bare(seed: u64, incident: Incident) -> Plan {
     plan
 }
 
-/// Brokers with full journals must start without the help of an operator.
+/// Sets the journal size for `FullJournals`, in which brokers must start without the help of an operator.
 fn fit_journals(plan: &mut Plan) {
     if plan.incidents.contains(&Incident::FullJournals) {
         (plan.sizes.journal_file_bytes, plan.sizes.journal_files) = (ROOMY_JOURNAL_FILE_BYTES, 2);
@@ -109,7 +109,7 @@ fn add_nodes(plan: &mut Plan, nodes: usize, rng: &mut Rng) {
     for producer in &mut plan.producers {
         producer.records = producer.records.min(60);
     }
-    // A leader that does not notice that another one was elected.
+    // Pauses give a leader that does not notice that another one was elected.
     plan.pauses = rng.once_in(3);
     plan.network.cuts |= rng.once_in(3);
     for topic in &mut plan.topics {
@@ -124,11 +124,11 @@ fn add_nodes(plan: &mut Plan, nodes: usize, rng: &mut Rng) {
     // An operator may leave a topic only one replica, and a failing disk may lose another one.
     if !plan.operator && !plan.disk.may_fail() && rng.once_in(2) {
         plan.nodes[rng.within(0..nodes as u64) as usize].loses_disk = true;
-        // What only the memory of the other brokers has is lost if they are killed at that time.
+        // Records that are only in the memory of the other brokers are lost if those are killed then.
         plan.topics.iter_mut().for_each(|topic| topic.volatile = false);
     }
     plan.names = rng.once_in(2);
-    // An incident takes as long as all lives.
+    // Some plans have no incident, because an incident takes as long as all lives together.
     if !rng.once_in(4) {
         plan.incidents = vec![*rng.pick(Incident::value_variants())];
     }
@@ -242,7 +242,7 @@ fn killed_start(rng: &mut Rng) -> KilledStart {
     }
 }
 
-/// A normal stop in one of `stops` cases; never if `stops` is 0.
+/// Draws how a life ends: a normal stop in one of `stops` cases, and never if `stops` is 0.
 fn death(rng: &mut Rng, stops: u64) -> Death {
     if stops > 0 && rng.once_in(stops) {
         return Death::Stop;

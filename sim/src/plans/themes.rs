@@ -129,7 +129,7 @@ fn full_disk(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Draws the damage of an unreliable disk.
+/// Draws the kind of corruption of an unreliable disk.
 pub fn damage(rng: &mut Rng) -> Damage {
     match rng.within(0..6) {
         0 | 1 => Damage::Rot(rng.any_magnitude(3..60)),

@@ -66,7 +66,7 @@ async fn make(context: &Context, admin: &Admin, number: usize, plan: &TopicPlan)
             .config("ack", ack)
             .config("segment.bytes", plan.segment_bytes.to_string())
             .config("message.timestamp.type", if plan.brokers_time { "LogAppendTime" } else { "CreateTime" })
-            // Otherwise only clients of Kafka have a limit.
+            // Without this setting, the limit applies only to Kafka clients.
             .config("message.timestamp.after.max.ms", "3600000")
             .config("retention.bytes", limit(plan.retention_bytes))
             .config("retention.ms", limit(plan.retention_ms))
@@ -142,7 +142,7 @@ async fn delete(context: &Context, admin: &Admin, topic: &LiveTopic) -> bool {
 pub async fn list(context: &Context, client: &Client, copy: u32) -> Option<Vec<TopicInfo>> {
     let begun = ringlog_reactor::now().as_nanos();
     let mut topics = context.in_time("listing the topics", client.admin().topics()).await?.ok()?;
-    // Their records have checks of their own.
+    // The records of these topics have their own checkers.
     let has_own_checks = |name: &str| {
         [SETTINGS, JOBS].contains(&name)
             || transactions::TOPICS.contains(&name)

@@ -22,7 +22,7 @@ use crate::segments;
 pub enum Counted {
     /// All records were read.
     All,
-    /// The broker ended or did not reply; with the reason.
+    /// The broker ended or did not reply. Contains the reason.
     Not(&'static str),
 }
 

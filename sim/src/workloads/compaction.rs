@@ -1,6 +1,7 @@
 //! Clients that write to a compacted topic, and readers that begin with the first record again and again.
 //!
-//! The topic is their own, because other readers would miss the records that compaction has removed.
+//! These clients have their own topic, because other readers would miss the records that compaction has
+//! removed.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,19 +18,20 @@ use crate::random::Rng;
 pub const SETTINGS: &str = "settings";
 /// The number of partitions of the compacted topic.
 pub const PARTITIONS: u32 = 2;
-/// The number of keys that a writer uses at a time. After about so many records it uses others, so that the
-/// last record of a key is often that of an aborted transaction, or a deletion.
+/// The number of keys that a writer uses at a time. After about this many records it uses other keys, so that
+/// the last record of a key is often that of an aborted transaction, or a deletion.
 const KEYS: u64 = 6;
 const RECORDS_OF_KEYS: u64 = 15;
-/// `delete.retention.ms`: a reader that is faster gets the deletion of each key that it got before.
+/// `delete.retention.ms`: a reader that finishes within this time gets the tombstone of each deleted key that
+/// it has read.
 pub const DELETIONS_KEPT: Duration = Duration::from_secs(8);
 /// The header with the number of the record.
 const VERSION: &str = "version";
 /// After this time without a record, a reader begins again.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Writes in every life, until all workloads must end. `machine` is the number of its machine. If the wall
-/// clock jumps, deletions are kept too short or too long, so there must be none.
+/// Writes in every life, until all workloads must end. `machine` is the number of its machine. `deletes` must
+/// be false if the wall clock jumps, because tombstones are then kept for the wrong time.
 pub async fn write(context: Rc<Context>, mut rng: Rng, machine: usize, client: Client, deletes: bool) {
     let mut first_key = context.next_producer(machine);
     let work = async |_| {
@@ -61,7 +63,7 @@ pub async fn read(context: Rc<Context>, client: Client) {
     context.in_every_life(work).await;
 }
 
-/// Writes to every partition, and reads everything up to there. Only for the time after the faults.
+/// Writes to every partition, and reads everything up to there. Call it only after the faults have ended.
 pub async fn read_all(context: &Context, client: &Client) -> Result<(), String> {
     create(context, client).await;
     let last = async {
@@ -153,7 +155,7 @@ fn record(put: Put, bytes: usize) -> Record {
     record.header(VERSION, put.version.to_le_bytes().to_vec()).partition(put.partition)
 }
 
-/// Writes a record. Returns where it is.
+/// Writes a record. Returns its position.
 async fn send(context: &Context, producer: &Producer, put: Put, bytes: usize) -> Option<Spot> {
     context.saw(Event::Putting(put));
     let sending = producer.send(record(put, bytes));
@@ -185,7 +187,7 @@ async fn transact(
         deliveries.push(context.in_time("sending in a transaction", sending).await?.ok()?);
     }
     if !wants_commit {
-        // Otherwise, the client would abort the transaction before it has sent them.
+        // Otherwise, the client would abort the transaction before it has sent the records.
         for delivery in deliveries.drain(..) {
             context.after_delivery("a record of a compacted topic", delivery).await?.ok()?;
         }
@@ -216,7 +218,7 @@ pub fn note(context: &Context, reader: u32, spot: Spot, record: Fields<'_>) {
 /// The key of a record, its value, and the value of its first header.
 pub type Fields<'a> = (Option<&'a [u8]>, Option<&'a [u8]>, Option<&'a [u8]>);
 
-/// What a record says. `None`: it was changed.
+/// Decodes a record. `None` if its content was changed.
 fn decode(partition: u32, (key, value, version): Fields<'_>) -> Option<Put> {
     let put = Put {
         version: u32::from_le_bytes(version?.try_into().ok()?),

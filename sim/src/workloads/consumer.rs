@@ -12,7 +12,7 @@ use crate::plan::ConsumerPlan;
 use crate::random::Rng;
 use crate::record;
 
-/// For so long the client waits for a broker to name the end of a partition.
+/// How long the client waits for a broker to report the end of a partition.
 const END_AWAITED_FOR: Duration = Duration::from_secs(10);
 
 /// After this time without a record, a consumer begins again.
@@ -47,7 +47,7 @@ async fn read(context: &Rc<Context>, plan: &ConsumerPlan, rng: &mut Rng, client:
         return;
     }
     if from == Position::End && began.elapsed() >= END_AWAITED_FOR {
-        // No broker has named the end, so the consumer begins at recent records, to skip none.
+        // No broker has reported the end, so the consumer begins at recent records, to skip none.
         return;
     }
     for _ in 0..plan.records {

@@ -11,11 +11,11 @@ use super::frames::Frames;
 use crate::context::Context;
 use crate::history::{Dump, Event, Place, StoredBatch};
 
-/// More than a run writes to a partition.
+/// The credit of a subscription: more bytes than a run writes to a partition.
 const CREDIT_BYTES: u32 = 1 << 30;
 
-/// Dumps the topics of the broker at `address`. It runs on the copy `copy` of the disk, and gets no new
-/// records.
+/// Dumps the topics of the broker at `address`. That broker runs on the copy `copy` of the disk, and gets no
+/// new records.
 pub async fn take(context: &Context, address: std::net::SocketAddr, copy: u32) -> Result<()> {
     for topic in context.topics() {
         for partition in 0..topic.partitions {

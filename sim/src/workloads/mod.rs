@@ -27,7 +27,7 @@ use ringlog_client::{Client, ClientBuilder, ConnectError};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Connects to one of these brokers, and tries until that succeeds.
+/// Connects to one of these brokers, and retries until that succeeds.
 pub async fn connect(addresses: &[SocketAddr]) -> Client {
     connect_as(Client::builder(), addresses).await
 }

@@ -12,10 +12,10 @@ use crate::random::Rng;
 const CHANGE_EVERY: Duration = Duration::from_secs(5);
 /// After the last fault, the operator's last changes are made within this time.
 const DONE_WITHIN: Duration = Duration::from_secs(60);
-/// So many replicas remain when one broker is away, and records can still be committed.
+/// With this many replicas, records can still be committed while one broker is down.
 const LEAST_REPLICAS: usize = 3;
 
-/// Changes the cluster until the task is dropped. Many requests fail, and that is no error.
+/// Changes the cluster until the task is dropped. Many requests fail, which is expected.
 pub async fn run(context: &Context, client: &Client, nodes: u32, mut rng: Rng) {
     loop {
         sleep(Duration::from_micros(rng.any_magnitude(10_000..CHANGE_EVERY.as_micros() as u64))).await;

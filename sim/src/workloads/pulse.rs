@@ -16,7 +16,8 @@ use crate::record::{self, RecordId, Stamp};
 
 /// The pause between two records of a partition.
 const SENT_EVERY: Duration = Duration::from_millis(400);
-/// How often the cluster is asked whether all brokers run. One that is fenced comes back soon.
+/// How often the cluster is asked whether all brokers run. The interval is short, because a fenced broker
+/// returns soon.
 const ASKED_EVERY: Duration = Duration::from_millis(50);
 /// At the beginning, a record is sent again if it was not read after this time.
 const READ_WITHIN: Duration = Duration::from_millis(100);
@@ -30,8 +31,8 @@ pub struct Demand {
     pub value_bytes: usize,
 }
 
-/// While a broker is silent. Most clients follow within 2.5 s. If that broker also leads the metadata quorum,
-/// and the first election fails, it takes longer: 3.6 s were seen.
+/// The demand while a broker is silent. Most clients reach the new leader within 2.5 s. If that broker also
+/// leads the metadata quorum, and the first election fails, it takes longer: 3.6 s were seen.
 const SILENT: Demand = Demand { within: Duration::from_millis(4_500), value_bytes: 0 };
 
 /// A client that sends a record to every partition again and again, and reads it.
@@ -50,7 +51,7 @@ impl Pulse {
     /// Begins to send, and returns when every partition answers.
     ///
     /// # Errors
-    /// If one does not.
+    /// If a partition does not answer.
     pub async fn begin(context: &Rc<Context>) -> Result<Pulse, String> {
         Pulse::demanding(context, SILENT).await
     }
@@ -94,8 +95,8 @@ impl Pulse {
         Ok(Pulse { client, context, is_ending, on_their_way, writing, reading, watching: RefCell::default() })
     }
 
-    /// Waits until no record is on its way. Otherwise one could wait for two brokers that fail one after the
-    /// other, and the limit is for one.
+    /// Waits until no record is in flight. Otherwise a record could wait for two brokers that fail one after
+    /// the other, but the time limit is for one failure.
     pub async fn settle(&self) {
         let settled = async {
             while self.on_their_way.get() > 0 {
@@ -106,7 +107,7 @@ impl Pulse {
         let _ = timeout(SILENT.within, settled).await;
     }
 
-    /// From now on, the cluster must say of every broker that it runs.
+    /// From now on, the cluster must report every broker as running.
     pub fn expect_all_to_run(&self) {
         let (context, admin) = (Rc::clone(&self.context), self.client.admin());
         let watching = spawn(async move {
@@ -138,7 +139,7 @@ impl Pulse {
     }
 }
 
-/// One topic.
+/// The state of a pulse for one topic.
 struct Line {
     context: Rc<Context>,
     topic: Rc<LiveTopic>,

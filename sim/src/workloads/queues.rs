@@ -1,6 +1,6 @@
 //! Producers of tasks, some for a later time, and workers of a queue that come and go.
 //!
-//! The topics are their own. They acknowledge on disk, have no retention, and are never deleted.
+//! These clients have their own topics, which acknowledge on disk, have no retention, and are never deleted.
 
 use std::error::Error;
 use std::rc::Rc;
@@ -18,7 +18,7 @@ use crate::context::Context;
 use crate::history::{Event, Fate, Stored, Task};
 use crate::random::Rng;
 
-/// The topic of the tasks, and that of their dead letters.
+/// The topic of the tasks, and the topic of their dead letters.
 pub const TOPICS: [&str; 2] = ["tasks", "tasks.dead"];
 const TASKS: &str = TOPICS[0];
 const GROUP: &str = "crew";
@@ -33,9 +33,9 @@ const LATEST_MS: u64 = 3_000;
 /// The producers and workers of one machine.
 #[derive(Clone)]
 pub struct Crew {
-    /// Has the history.
+    /// The shared state of the run, with the history.
     pub context: Rc<Context>,
-    /// The client that they share.
+    /// The client that the producers and workers share.
     pub client: Client,
     /// The number of the machine.
     pub machine: usize,
@@ -77,7 +77,7 @@ impl Crew {
             ("errors.deadletterqueue.topic.name", TOPICS[1]),
         ];
         let all = async || {
-            // A cluster whose nodes have restarted before it had its level waits an hour.
+            // If nodes restarted before the feature level was raised, the cluster would wait an hour.
             let _ = admin.upgrade(UpgradeAction::Now).await;
             for topic in TOPICS {
                 match admin.create_topic(topic).partitions(PARTITIONS).send().await {
@@ -163,7 +163,7 @@ impl Crew {
         }
     }
 
-    /// Does all tasks that are left, and reads both topics. Only for the time after the faults.
+    /// Does all tasks that are left, and reads both topics. Call it only after the faults have ended.
     pub async fn finish(&self, mut rng: Rng) -> Result<(), String> {
         let rest = async {
             self.set_up().await;

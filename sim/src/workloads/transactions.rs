@@ -24,9 +24,9 @@ pub const COPIES: &str = "copies";
 pub const KAFKA_COPIES: &str = "kafka-copies";
 /// All topics with transactions.
 pub const TOPICS: [&str; 3] = [TRANSFERS, COPIES, KAFKA_COPIES];
-/// The group of those that copy with the client library.
+/// The group of the copiers that use the client library.
 pub const COPIERS: &str = "copiers";
-/// Of each topic.
+/// The number of partitions of each topic.
 pub const PARTITIONS: u32 = 3;
 /// After this time without a record, a reader begins again.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -67,7 +67,7 @@ pub async fn read(context: Rc<Context>, client: Client, topic: &'static str) {
     context.in_every_life(work).await;
 }
 
-/// Writes to every partition, and reads everything up to there. Only for the time after the faults.
+/// Writes to every partition, and reads everything up to there. Call it only after the faults have ended.
 pub async fn read_all(context: &Context, client: &Client) -> Result<(), String> {
     for topic in TOPICS {
         create(context, client, topic).await;
@@ -104,7 +104,7 @@ fn note_read(context: &Context, reader: u32, topic: &'static str, record: &Consu
     spot
 }
 
-/// Notes that a reader of committed records got one with this value.
+/// Notes that a reader of committed records received a record with this value.
 pub fn note(context: &Context, reader: u32, spot: Spot, value: Option<&[u8]>) {
     context.saw(Event::ReadCommitted { reader, spot, record: value.and_then(decode) });
 }
@@ -165,7 +165,7 @@ async fn copy_some(context: &Context, rng: &mut Rng, machine: usize, client: &Cl
     let mut consumer = context.in_time("joining a group", group.build()).await?.ok()?;
     for _ in 0..rng.within(1..4) {
         copy_with(context, rng, machine, client, &mut consumer).await;
-        // After a failure, it does not know how far the group is.
+        // After a failure, the consumer does not know the group's committed offsets.
         consumer.rewind();
     }
     context.in_time("leaving a group", consumer.close()).await?.ok()
@@ -263,11 +263,11 @@ impl Open<'_> {
     /// Returns whether the transaction is committed; `None` if the id must be taken over again.
     async fn end(&mut self, wants_commit: bool) -> Option<bool> {
         if !wants_commit {
-            // Otherwise, the client would abort the transaction before it has sent them.
+            // Otherwise, the client would abort the transaction before it has sent the records.
             self.settle().await;
         }
         let ended = end(self.context, &mut self.transaction, wants_commit).await?;
-        // The other one has aborted it.
+        // If this producer is fenced, the producer that took over the id has aborted the transaction.
         let is_commit = ended.ok().or(self.is_fenced.then_some(false));
         self.settle().await;
         marks::reached(if is_commit == Some(true) {

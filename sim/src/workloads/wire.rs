@@ -20,7 +20,7 @@ use crate::record::{self, RecordId, Stamp};
 /// The longest time of one connection.
 const STAY: Duration = Duration::from_secs(20);
 
-/// How many batches it sends at once, and how often.
+/// How many batches the client sends at once, and how many such bursts it sends.
 const BURST: std::ops::Range<u64> = 1..20;
 const BURSTS: u64 = 10;
 
@@ -115,7 +115,7 @@ impl<'a> Visit<'a> {
             for _ in 0..rng.within(BURST) {
                 self.send_batch(&stream, rng).await?;
                 if rng.once_in(2) {
-                    // Then some batches arrive while earlier ones become durable.
+                    // With this pause, some batches arrive while earlier ones become durable.
                     self.receive_for(&stream, Duration::from_micros(rng.any_magnitude(1..1_000))).await?;
                 }
             }

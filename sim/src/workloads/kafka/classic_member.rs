@@ -1,5 +1,5 @@
-//! A member of a consumer group, with Kafka's older protocol: all members join again when one comes or goes,
-//! and one of them gives out the partitions. A commit of an earlier generation must not count.
+//! A member of a consumer group, with Kafka's older protocol: all members join again when one joins or
+//! leaves, and one of them assigns the partitions. A commit of an earlier generation must not count.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -44,7 +44,7 @@ async fn take_part(
     let mut has_joined = false;
     while context.goes_on(life) {
         if !has_joined || !beat(context, &mut client, id, *generation).await? {
-            // Others get its partitions as soon as it joins.
+            // Other members may get its partitions as soon as this member joins again.
             client.owned.clear();
             let Some(given) = join(context, rng, &mut client, id, generation).await? else { continue };
             client.own(&given).await?;
@@ -80,7 +80,7 @@ async fn leave(context: &Context, client: &mut GroupClient<'_>, id: &StrBytes) -
     Ok(())
 }
 
-/// Whether it is a member, and the group has not changed.
+/// Sends a heartbeat. Returns whether this client is still a member, and no rebalance has begun.
 async fn beat(
     context: &Context,
     client: &mut GroupClient<'_>,
@@ -133,7 +133,7 @@ async fn join(
         Some(_) => return Err(Ended),
     }
     (*id, *generation) = (joined.member_id, joined.generation_id);
-    // Only the leader gets the members. It gives each the partitions of every nth topic.
+    // Only the leader gets the members. It assigns to each member the partitions of every nth topic.
     if !joined.members.is_empty() {
         let members = joined.members.iter().map(|member| member.member_id.to_string()).collect();
         context.saw(Event::Generation { group: GROUP, number: *generation, members, begun });
@@ -158,7 +158,7 @@ async fn join(
         Some(_) => return Err(Ended),
     }
     let topics = synced.assignment.chunks_exact(8).map(|id| u64::from_le_bytes(id.try_into().expect("8")));
-    // The first partition of each is enough to compete for.
+    // The members compete only for the first partition of each topic, which is enough.
     let given = topics.filter(|topic| client.topics.contains_key(topic));
     Ok(Some(given.map(|topic| Place { topic, partition: 0 }).collect()))
 }

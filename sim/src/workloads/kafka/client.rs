@@ -19,7 +19,7 @@ use crate::history::Event;
 
 /// A client gives up a connection after this time without a reply.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(20);
-/// A machine without power refuses no connection.
+/// The connect timeout. It is needed because a machine without power does not refuse a connection.
 const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
 
 /// The connection is lost, or the broker is not the right one any more.
@@ -32,7 +32,7 @@ impl From<std::io::Error> for Ended {
     }
 }
 
-/// What a coordinator keeps.
+/// What a coordinator is responsible for.
 #[derive(Clone, Copy)]
 pub enum CoordinatorOf<'a> {
     /// The members and offsets of this group.
@@ -54,7 +54,7 @@ impl<'a> KafkaConnection<'a> {
     /// Connects to the broker on this machine.
     ///
     /// # Errors
-    /// If it does not listen, or does not answer.
+    /// If the broker does not listen, or does not answer.
     pub async fn connect(context: &'a Context, machine: IpAddr) -> Result<KafkaConnection<'a>, Ended> {
         let connecting = TcpStream::connect(SocketAddr::new(machine, KAFKA_PORT));
         let stream = timeout(CONNECTED_WITHIN, connecting).await.map_err(|_| Ended)??;
@@ -64,7 +64,7 @@ impl<'a> KafkaConnection<'a> {
     /// Connects to the broker that leads a partition.
     ///
     /// # Errors
-    /// If no broker knows it.
+    /// If no broker knows the leader.
     pub async fn to_leader(
         context: &'a Context,
         topic: &str,
@@ -83,7 +83,7 @@ impl<'a> KafkaConnection<'a> {
     /// Connects to the coordinator of a group or of a transactional id.
     ///
     /// # Errors
-    /// If no broker knows it.
+    /// If no broker knows the coordinator.
     pub async fn to_coordinator(
         context: &'a Context,
         of: CoordinatorOf<'_>,

@@ -1,5 +1,5 @@
 //! What members of a consumer group do with Kafka's protocol, whichever way they get their partitions: they
-//! find the coordinator, look up offsets, and move forward.
+//! find the coordinator, look up offsets, and commit higher offsets.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -54,10 +54,10 @@ impl<'a> GroupClient<'a> {
         GroupId(reply::text(self.group))
     }
 
-    /// Has these partitions from now on. Looks up where the group is in the new ones.
+    /// Takes these partitions from now on, and fetches the group's offsets for the new ones.
     ///
     /// # Errors
-    /// If that is not possible.
+    /// If the offsets cannot be fetched.
     pub async fn own(&mut self, given: &[Place]) -> Result<(), Ended> {
         self.owned.retain(|place, _| given.contains(place));
         for place in given {
@@ -81,7 +81,8 @@ impl<'a> GroupClient<'a> {
         Ok(offset)
     }
 
-    /// Moves forward in one of its partitions. Returns the broker's refusal, if there is one.
+    /// Commits a higher offset in one of the member's partitions. Returns the broker's refusal, if there is
+    /// one.
     ///
     /// # Errors
     /// If there is no answer.
@@ -93,7 +94,7 @@ impl<'a> GroupClient<'a> {
         }
     }
 
-    /// Moves forward in this partition, and commits that as this member.
+    /// Commits a higher offset in this partition, as this member.
     ///
     /// # Errors
     /// If there is no answer.
@@ -134,8 +135,8 @@ impl<'a> GroupClient<'a> {
     }
 }
 
-/// Waits until these groups have no members, because those of the run have gone. Only for the time after the
-/// faults.
+/// Waits until these groups are empty, because all members of the run have ended. Call it only after the
+/// faults have ended.
 pub async fn wait_until_empty(context: &Context, groups: [&str; 2]) {
     for group in groups {
         let waiting = async {
@@ -154,7 +155,7 @@ async fn has_members(context: &Context, group: &str) -> Result<bool, Ended> {
     Ok(listed.error_code != 0 || found.is_some_and(|found| &*found.group_state != "Empty"))
 }
 
-/// Asks where a group is in a partition. The answer does not depend on open transactions.
+/// Asks for a group's offset in a partition. The answer does not depend on open transactions.
 pub fn offset_request(group: &str, topic: &str, partition: u32) -> OffsetFetchRequest {
     let topic = OffsetFetchRequestTopics::default()
         .with_name(TopicName(reply::text(topic)))

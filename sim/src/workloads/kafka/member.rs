@@ -1,9 +1,9 @@
-//! A member of a consumer group, with Kafka's newer protocol: the coordinator gives out the partitions
-//! (KIP-848). After a failure it leaves, and a new member comes in its place: a commit that is still on its
-//! way must not count then.
+//! A member of a consumer group, with Kafka's newer protocol: the coordinator assigns the partitions
+//! (KIP-848). After a failure the member leaves, and a new member replaces it: a commit that is still in
+//! flight must not count then.
 //!
-//! When a member must give partitions back, it first finishes its work there. Until it says that it has, no
-//! other member may read them.
+//! When a member must give partitions back, it first finishes its work there. Until it reports that it has
+//! released them, no other member may read them.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -24,7 +24,7 @@ use crate::random::Rng;
 pub const GROUP: &str = "readers";
 /// The epoch of a member that leaves.
 const LEAVES: i32 = -1;
-/// The broker takes a member for lost after 45 s without a heartbeat. Its clock may be a little faster.
+/// The broker removes a member after 45 s without a heartbeat. Its clock may be a little faster.
 const SESSION: Duration = Duration::from_secs(44);
 
 /// Takes part in the group in every life, until all workloads must end. `machine` is the number of its
@@ -55,7 +55,7 @@ async fn take_part(
     let client = GroupClient::connect(context, GROUP).await?;
     let mut member = Member { context, client, id, number, epoch: 0, ids: BTreeMap::new() };
     while let Some(earlier) = lost.last() {
-        // It may have left already, or was forgotten.
+        // The earlier member may have left already, or its session may have expired.
         member.leave(earlier).await?;
         lost.pop();
     }
@@ -98,7 +98,7 @@ impl Member<'_> {
         }
     }
 
-    /// Sends a heartbeat with the partitions that it has, and takes those in the reply.
+    /// Sends a heartbeat with the member's partitions, and takes the assignment in the reply.
     async fn beat(&mut self, rng: &mut Rng) -> Result<(), Ended> {
         let joins = self.epoch == 0;
         let mut owned: BTreeMap<u64, Vec<i32>> = BTreeMap::new();
@@ -139,7 +139,7 @@ impl Member<'_> {
         self.client.own(&given).await
     }
 
-    /// Finishes its work in the partitions that it must give back.
+    /// Finishes the member's work in the partitions that it must give back.
     async fn release(&mut self, kept: &[Place], rng: &mut Rng) -> Result<(), Ended> {
         let released: Vec<Place> =
             self.client.owned.keys().filter(|place| !kept.contains(place)).copied().collect();

@@ -1,4 +1,4 @@
-//! An idempotent producer with Kafka's protocol. It has several batches under way. After a failure, it sends
+//! An idempotent producer with Kafka's protocol. It has several batches in flight. After a failure, it sends
 //! those without a reply again with the same sequence numbers, as Kafka's producers do.
 
 use std::collections::VecDeque;
@@ -18,9 +18,9 @@ use crate::history::{Event, Outcome, Place};
 use crate::random::Rng;
 use crate::record::{self, RecordId, Stamp};
 
-/// A batch that has no reply for this time is given up, with all after it.
+/// A batch that has no reply for this long is abandoned, together with all later batches.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
-/// As many batches as Kafka's producers have under way.
+/// The most batches in flight, as with Kafka's producers.
 const IN_FLIGHT: usize = 5;
 const VERSION: i16 = 9;
 
@@ -63,7 +63,7 @@ struct Producer<'a> {
     number: u32,
     /// The producer's id and epoch at the broker.
     stamp: Option<ProducerStamp>,
-    /// The sequence number of its next record.
+    /// The sequence number of the producer's next record.
     next: u32,
     records: u32,
     waiting: VecDeque<Batch>,
@@ -71,11 +71,11 @@ struct Producer<'a> {
 
 /// What to do after a reply.
 enum After {
-    /// Go on.
+    /// Continue with the next batch.
     Next,
     /// Send everything without a reply again, perhaps to another broker.
     Again,
-    /// The broker refuses the batch for good.
+    /// The broker refuses the batch permanently.
     Never(String),
 }
 
@@ -172,7 +172,7 @@ impl Producer<'_> {
                 marks::reached("batch of a Kafka client acknowledged");
                 After::Next
             }
-            // A batch before it was refused, and is sent again too.
+            // An earlier batch was refused, and is sent again too.
             Some(Code::OutOfOrderSequenceNumber) => After::Again,
             Some(code) if code.is_retriable() => After::Again,
             Some(code) => After::Never(format!("{code}")),

@@ -46,7 +46,7 @@ pub async fn run(context: Rc<Context>, mut rng: Rng) {
     context.in_every_life(work).await;
 }
 
-/// Reads everything. Only for the time after the faults.
+/// Reads everything. Call it only after the faults have ended.
 pub async fn read_all(context: &Context, with_compaction: bool) {
     for place in places().filter(|(topic, _)| with_compaction || *topic != SETTINGS) {
         let reading = async {

@@ -60,7 +60,7 @@ impl<'a> ShareMember<'a> {
         self.epoch - 1
     }
 
-    /// The offsets that it gets, each with the number of its delivery.
+    /// Fetches records. Returns their offsets, each with its delivery count.
     async fn take(&mut self, most: i32) -> Result<Vec<(i64, u32)>, Ended> {
         let partition = FetchPartition::default().with_partition_index(self.partition as i32);
         let request = ShareFetchRequest::default()

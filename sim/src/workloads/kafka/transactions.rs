@@ -27,13 +27,13 @@ use crate::history::{Event, Spot, Transacted, TransactionRecord};
 use crate::random::Rng;
 use crate::workloads::transactions::{COPIERS, KAFKA_COPIES, PARTITIONS, TRANSFERS, create, encode};
 
-/// The group of those that copy. It has no members: who has the transactional id of a partition copies it.
+/// The group of the copiers. It has no members: the client that has the transactional id of a partition
+/// copies that partition.
 const GROUP: &str = "kafka-copiers";
-/// For this time, a request is sent again after failures.
+/// How long a request is retried after failures.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Waits until no transaction has offsets of a group that are not decided. Only for the time after the
-/// faults.
+/// Waits until no open transaction has pending offsets of a group. Call it only after the faults have ended.
 pub async fn wait_for_offsets(context: &Context) {
     for group in [GROUP, COPIERS] {
         for partition in 0..PARTITIONS {
@@ -95,11 +95,11 @@ async fn write(context: &Context, rng: &mut Rng, machine: usize) -> Result<(), E
     Ok(())
 }
 
-/// Copies committed records of a partition, together with the offset up to which it has read.
+/// Copies committed records of a partition, and commits the offset after them in the same transaction.
 async fn copy(context: &Context, rng: &mut Rng, machine: usize, client: &Client) -> Result<(), Ended> {
     let partition = rng.within(0..PARTITIONS.into()) as u32;
     let id = format!("kafka-copier-{partition}");
-    // An earlier transaction of this id has ended when it has the id.
+    // Once the producer has the id, every earlier transaction of this id has ended.
     let mut producer = Producer::begin(context, &id, rng.once_in(2)).await?;
     let from = producer.committed(partition).await?;
     let consumer = client.consumer(TRANSFERS).partitions([partition]).from_offsets([(partition, from)]);
@@ -118,7 +118,7 @@ async fn copy(context: &Context, rng: &mut Rng, machine: usize, client: &Client)
         let Some(end) = end else { continue };
         if rng.once_in(3) {
             producer.abort_while_committing((partition, end), number, rng).await?;
-            // Whatever this one commits, those offsets must not be part of it.
+            // The next transaction commits, and must not include the offset of the aborted one.
             let number = context.next_producer(machine);
             producer.send(KAFKA_COPIES, partition, TransactionRecord { number, copy_of: None }).await?;
             return producer.end(number, true, false).await;
@@ -181,7 +181,7 @@ async fn persist<'a, R: Request>(
 }
 
 impl<'a> Producer<'a> {
-    /// Takes the id over.
+    /// Takes over the transactional id, which fences its earlier producer.
     async fn begin(context: &'a Context, id: &'a str, is_newer: bool) -> Result<Producer<'a>, Ended> {
         let mut producer = Producer {
             context,
@@ -207,7 +207,7 @@ impl<'a> Producer<'a> {
         TransactionalId(reply::text(self.id))
     }
 
-    /// Asks the coordinator of the id.
+    /// Sends a request to the coordinator of the transactional id.
     async fn ask<R: Request>(
         &mut self,
         request: (i16, &R),
@@ -268,7 +268,7 @@ impl<'a> Producer<'a> {
         Ok(())
     }
 
-    /// Where the group is in a partition.
+    /// The committed offset of the group in a partition.
     async fn committed(&mut self, partition: u32) -> Result<i64, Ended> {
         let ask = offset_request(GROUP, TRANSFERS, partition);
         let found = self.ask_group((group::VERSION, &ask), |found| Some(offset_in(found)?.0)).await?;
@@ -333,7 +333,8 @@ impl<'a> Producer<'a> {
         (if self.is_newer { 5 } else { 3 }, commit)
     }
 
-    /// Ends the open transaction. If it `is_fenced`, another producer has the id, so it cannot be committed.
+    /// Ends the open transaction. With `is_fenced`, another producer has the id, so the transaction cannot be
+    /// committed.
     async fn end(&mut self, number: u32, wants_commit: bool, is_fenced: bool) -> Result<(), Ended> {
         let end = EndTxnRequest::default()
             .with_transactional_id(self.id())

@@ -22,7 +22,7 @@ const READ_JOBS: Right = (Operation::Read, TOPIC);
 const RIGHTS: [Right; 3] =
     [READ_JOBS, (Operation::Write, TOPIC), (Operation::Read, Resource(ResourceKind::Group, GROUP))];
 
-/// Changes the ACLs until it is dropped.
+/// Changes the ACLs until the future is dropped.
 pub async fn come_and_go(services: Services, mut rng: Rng) {
     loop {
         let _ = timeout(KNOWN_WITHIN, remove_all(&services)).await;
@@ -35,12 +35,12 @@ pub async fn come_and_go(services: Services, mut rng: Rng) {
     }
 }
 
-/// Denies reading the topic. Only for the time after the faults.
+/// Denies reading the topic. Call it only after the faults have ended.
 pub async fn deny_reading(services: &Services) {
     repeat(async || services.client.admin().add_rules(&all_but(READ_JOBS)).await).await;
 }
 
-/// Gives all permissions back. Only for the time after the faults.
+/// Gives all permissions back. Call it only after the faults have ended.
 pub async fn allow_all(services: Services) {
     sleep(KNOWN_WITHIN).await;
     remove_all(&services).await;
@@ -52,8 +52,8 @@ async fn remove_all(services: &Services) {
     repeat(async || services.client.admin().remove_rules(&all).await).await;
 }
 
-/// Repeats a change until it is made. But a cluster whose nodes have restarted early may still have level 1,
-/// and so no ACLs.
+/// Repeats a change until it succeeds. Gives up if the cluster has no ACLs: a cluster whose nodes restarted
+/// early may still have feature level 1.
 async fn repeat(change: impl AsyncFn() -> Result<(), AdminError>) {
     loop {
         match change().await {
@@ -64,7 +64,7 @@ async fn repeat(change: impl AsyncFn() -> Result<(), AdminError>) {
     }
 }
 
-/// The ACL that denies a right, and the one that allows the rest.
+/// The ACL that denies a permission, and the one that allows the rest.
 fn all_but((operation, resource): Right) -> [Rule; 2] {
     let denying = Rule { permission: Permission::Deny, ..Rule::allow("*", operation, resource) };
     [denying, Rule::allow("*", Operation::All, resource)]

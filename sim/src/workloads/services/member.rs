@@ -13,7 +13,7 @@ use super::shared::{GROUP, JOBS, PARTITIONS, RETRY_AFTER, ROUND, Services, any_t
 use crate::history::{Event, Job};
 use crate::random::Rng;
 
-/// A handler fails at one in so many jobs.
+/// A handler fails at one in this many jobs.
 const FAILS_ONCE_IN: u64 = 30;
 /// The time between two requests to a busy service: less than a round trip of the simulated network.
 const BUSY_EVERY: Duration = Duration::from_micros(8);
@@ -96,7 +96,7 @@ async fn serve(services: &Services, mut rng: Rng) -> Option<()> {
     let Member { consumer, mut rng, tasks: _running, .. } = member;
     match rng.within(0..4) {
         0 => drop(consumer),
-        // It would commit the record that has failed.
+        // After a failed job, `close` would commit the failed record.
         1 if !has_failed => drop(consumer.close().await),
         _ => drop(consumer.shutdown(any_time(&mut rng, 5_000)).await),
     }
@@ -106,7 +106,7 @@ async fn serve(services: &Services, mut rng: Rng) -> Option<()> {
 struct Member {
     services: Services,
     consumer: GroupConsumer,
-    /// Each record gets a task of its own, which marks it.
+    /// Whether each record gets its own task, which marks it as processed.
     has_workers: bool,
     /// The tasks end with the member, as in a process that ends.
     tasks: Vec<Task<()>>,
@@ -180,7 +180,7 @@ impl Member {
     }
 }
 
-/// Reads one partition. If a job fails, the stream is dropped with that record in hand.
+/// Reads one partition. If a job fails, the stream is dropped while that record is unprocessed.
 async fn read_stream(
     services: Services,
     mut stream: PartitionStream,
@@ -199,7 +199,7 @@ async fn read_stream(
     }
 }
 
-/// The handler of a record. It takes up to `most_ms`. `None`: it has failed.
+/// Handles a record, which takes up to `most_ms`. Returns `None` if the job fails.
 async fn work(services: &Services, record: &ConsumedRecord, rng: &mut Rng, most_ms: u64) -> Option<()> {
     sleep(any_time(rng, most_ms)).await;
     (!rng.once_in(FAILS_ONCE_IN)).then(|| process(services, record)).map(drop)

@@ -1,8 +1,8 @@
 //! Services that use the client library as programs do: a producer that drops its deliveries, and a consumer
 //! group whose members come and go. Each record is a *job* with a number.
 //!
-//! The topic is their own. It acknowledges on disk, has no retention, and is never deleted, because a group
-//! cannot process a record that the log has lost.
+//! The services have their own topic. It acknowledges on disk, has no retention, and is never deleted,
+//! because a group cannot process a record that the log has lost.
 
 mod acls;
 mod member;
@@ -35,7 +35,7 @@ impl Services {
     }
 
     /// Processes all jobs that are left. Most lives are shorter than a rebalance, so one more round follows.
-    /// Only for the time after the faults.
+    /// Call it only after the faults have ended.
     pub async fn process_all(&self, mut rng: Rng) -> Result<(), String> {
         self.process_rest().await?;
         self.round(&mut rng).await;
@@ -55,7 +55,7 @@ impl Services {
         let _ = timeout(ROUND, all).await;
     }
 
-    /// Returns when the topic exists, so that a group that starts at its end has one.
+    /// Creates the topic, and returns when it exists. A group can start at the end only of an existing topic.
     async fn create(&self) {
         let admin = self.client.admin();
         while admin.topic(JOBS).await.is_err()
@@ -65,7 +65,7 @@ impl Services {
         }
     }
 
-    /// Sends jobs without a look at their deliveries. Only a checked flush or the close confirms them.
+    /// Sends jobs and ignores their deliveries. Only a checked flush or the close confirms them.
     async fn produce(&self, rng: &mut Rng) -> Option<()> {
         let limit = Duration::from_millis(*rng.pick(&[100, 1_000, 10_000]));
         let producer = self.client.producer(JOBS).delivery_timeout(limit).build().await.ok()?;
@@ -101,7 +101,7 @@ impl Services {
         }
     }
 
-    /// One member reads all jobs. It may have to wait for the sessions of others.
+    /// One member reads all jobs. It may have to wait for the sessions of other members to expire.
     async fn process_rest(&self) -> Result<(), String> {
         let rest = async {
             if self.has_acls {
@@ -116,7 +116,7 @@ impl Services {
             };
             self.read_to_end(&mut member).await?;
             if self.has_acls {
-                // The same member goes on, so that no new one hides a partition that it has stopped reading.
+                // The same member continues: a new one would hide a partition that it stopped reading.
                 acls::deny_reading(self).await;
                 let allowing = spawn(acls::allow_all(self.clone()));
                 self.read_to_end(&mut member).await?;
@@ -128,7 +128,7 @@ impl Services {
         self.context.in_time("processing the last jobs", rest).await.unwrap_or(Ok(()))
     }
 
-    /// Sends a new job to each partition, and reads up to these.
+    /// Sends a new job to each partition, and reads up to these jobs.
     async fn read_to_end(&self, member: &mut GroupConsumer) -> Result<(), String> {
         let (jobs, records): (Vec<u32>, _) =
             (0..PARTITIONS).map(|partition| self.next_job(partition)).unzip();

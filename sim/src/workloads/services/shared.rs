@@ -22,13 +22,13 @@ pub const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// The services of one machine.
 #[derive(Clone)]
 pub struct Services {
-    /// Has the history.
+    /// The shared state of the run, with the history.
     pub context: Rc<Context>,
-    /// The client that they share.
+    /// The client that the services share.
     pub client: Client,
     /// The number of the machine.
     pub machine: usize,
-    /// Whether their ACLs come and go.
+    /// Whether the ACLs of the services are added and removed during the run.
     pub has_acls: bool,
 }
 
