@@ -5,7 +5,7 @@
 //!
 //! # Map
 //! - [`workload`]: the records and their schedule. Both depend only on the seed.
-//! - [`stamp`]: the data at the start of every record; [`verify`]: finds lost and damaged records by their
+//! - [`stamp`]: the data at the start of every record; [`verify`]: finds lost and corrupt records by their
 //!   stamps.
 //! - [`engine`]: loads a target as a plan describes, and measures.
 //! - [`target`]: the interface to a broker. This crate implements it for Ringlog, `perf/` for other brokers.

@@ -27,7 +27,7 @@ pub struct CpuTimes {
 }
 
 impl CpuTimes {
-    /// Reads the present values.
+    /// Reads the current values.
     pub fn now(broker_pid: Option<u32>) -> CpuTimes {
         CpuTimes {
             at: now_ns() as f64 / 1e9,

@@ -8,7 +8,7 @@ use ringlog_reactor::units::micros;
 
 use crate::engine::Bucket;
 
-/// Shown on standard error, if that is a terminal.
+/// The progress line. It is shown on standard error, if that is a terminal.
 pub struct Progress {
     bar: Option<ProgressBar>,
     label: String,
@@ -16,12 +16,12 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Shown if standard error is a terminal.
+    /// A progress line that is shown if standard error is a terminal.
     pub fn on_terminal() -> Progress {
         Progress { bar: None, label: String::new(), shown: io::stderr().is_terminal() }
     }
 
-    /// Never shown.
+    /// A progress line that is never shown.
     pub fn hidden() -> Progress {
         Progress { bar: None, label: String::new(), shown: false }
     }

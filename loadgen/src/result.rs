@@ -40,11 +40,12 @@ pub struct RunResult {
     pub complete: bool,
     /// Why the run is incomplete.
     pub reason: Option<String>,
-    /// Why its figures are not valid: the generator's own lateness, or another cause.
+    /// Why the run's figures are not valid: the generator's own lateness, or another cause.
     pub void: Option<String>,
     /// The result of the verification. `None` if nothing was verified.
     pub verification: Option<Verification>,
-    /// One for a simple run; one per rate for a sweep; "preload", "catch-up" and "after" for a catch-up.
+    /// The phases: one for a simple run; one per rate for a sweep; "preload", "catch-up" and "after" for a
+    /// catch-up.
     pub phases: Vec<Phase>,
     /// The highest rate that the target handled, in records per second. Only for a sweep.
     pub saturation: Option<f64>,
@@ -92,7 +93,8 @@ pub struct Environment {
     pub cpus: u64,
     /// Memory of the machine, in bytes.
     pub memory_bytes: u64,
-    /// File system of the broker's data directory, if the broker is on this machine and the folder is known.
+    /// File system of the broker's data directory, if the broker is on this machine and the directory is
+    /// known.
     pub filesystem: Option<String>,
     /// The disk of that file system, such as `/dev/sda1`.
     #[serde(default)]
@@ -125,15 +127,16 @@ pub struct Target {
 pub struct Verification {
     /// Records that were checked.
     pub checked: u64,
-    /// Acknowledged but never received.
+    /// Records that were acknowledged but never received.
     pub lost: u64,
-    /// Received more than once.
+    /// Records that were received more than once.
     pub doubled: u64,
-    /// Received after a later record of the same producer and partition.
+    /// Records that were received after a later record of the same producer and partition.
     pub reordered: u64,
-    /// With a wrong checksum, or without a stamp of this run.
+    /// Records with a wrong checksum, or without a stamp of this run.
     pub damaged: u64,
-    /// Received but never acknowledged. This is allowed, because the outcome of such a send is unknown.
+    /// Records that were received but never acknowledged. This is allowed, because the outcome of such a send
+    /// is unknown.
     pub unacked_seen: u64,
     /// Descriptions of the first problems: producer, sequence, partition, offset.
     pub first_problems: Vec<String>,
@@ -167,11 +170,11 @@ pub struct Phase {
     pub bytes_sent: u64,
     /// Payload received, in bytes.
     pub bytes_received: u64,
-    /// From when a record was due to its acknowledgement.
+    /// The latency from when a record was due to its acknowledgement.
     pub ack: Option<Latency>,
-    /// From when a record was due until a consumer had it.
+    /// The latency from when a record was due until a consumer had it.
     pub end_to_end: Option<Latency>,
-    /// From when a record was due until it was sent, without delays that the target has caused.
+    /// The time from when a record was due until it was sent, without delays that the target has caused.
     pub lateness: Option<Latency>,
     /// The CPU time that was used.
     pub cpu: Cpu,
@@ -195,11 +198,11 @@ impl Phase {
 /// CPU time of a phase, in seconds of one core.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Cpu {
-    /// Of the generator's process.
+    /// CPU time of the generator's process.
     pub loadgen_seconds: f64,
-    /// Of the broker's process, if it was found on this machine.
+    /// CPU time of the broker's process, if it was found on this machine.
     pub broker_seconds: Option<f64>,
-    /// Of the whole machine, including the kernel and other processes.
+    /// CPU time of the whole machine, including the kernel and other processes.
     pub machine_busy_seconds: f64,
     /// The CPU time for each record; `None` without records.
     pub per_record_us: Option<CpuPerRecord>,
@@ -208,11 +211,11 @@ pub struct Cpu {
 /// CPU time per record, in microseconds of one core.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CpuPerRecord {
-    /// Of the generator's process.
+    /// CPU time of the generator's process.
     pub loadgen: f64,
-    /// Of the broker's process.
+    /// CPU time of the broker's process.
     pub broker: Option<f64>,
-    /// Of the whole machine.
+    /// CPU time of the whole machine.
     pub machine: f64,
 }
 
@@ -255,7 +258,7 @@ pub struct Interval {
     pub bytes_sent: u64,
     /// Payload received, in bytes.
     pub bytes_received: u64,
-    /// How many records the consumers had not received at its end, if that is known.
+    /// How many records the consumers had not received at the end of the interval, if that is known.
     #[serde(default)]
     pub backlog: Option<u64>,
     /// The latencies of the acknowledgements in this second.
@@ -361,7 +364,7 @@ impl EncodedHistogram {
         EncodedHistogram(STANDARD.encode(bytes))
     }
 
-    /// Decodes it. The range of the result grows when other histograms are added.
+    /// Decodes the histogram. The range of the result grows when other histograms are added.
     pub fn decode(&self) -> Result<Histogram<u64>, ResultError> {
         let bytes = STANDARD.decode(&self.0).map_err(|_| ResultError::BadHistogram)?;
         let mut histogram: Histogram<u64> =
@@ -405,7 +408,7 @@ pub enum ResultError {
     NoResult {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the file.
         detail: String,
     },
     /// The result was written by another version.
@@ -420,12 +423,12 @@ pub enum ResultError {
         /// The schema of the file.
         found: String,
     },
-    /// A histogram in it is damaged.
+    /// A histogram in the result is corrupt.
     #[error("a histogram is damaged: it is not base64 of HdrHistogram's format V2")]
     BadHistogram,
 }
 
-/// Far more than the result of a run of days has.
+/// The largest result file that is read. Even a run of several days writes far less.
 const MAX_FILE_BYTES: u64 = 256 << 20;
 
 impl RunResult {

@@ -116,7 +116,7 @@ impl Target for Ringlog {
             .connect(self.servers.iter().cloned());
         let has_records = Arc::default();
         let client = match self.driver {
-            // Nothing can poll a client before it exists.
+            // Blocks while connecting, because no task can poll the client before it exists.
             Driver::Polled => keep_polling(ringlog_client::block_on(connecting)?, Arc::clone(&has_records)),
             _ => connecting.await?,
         };
@@ -125,8 +125,8 @@ impl Target for Ringlog {
     }
 }
 
-/// Polls a client between all other tasks of this thread, until its executor ends. One without records only
-/// manages topics, and must leave the CPU to the others.
+/// Polls a client between all other tasks of this thread, until its executor ends. A client without producers
+/// and consumers only manages topics, so it is polled rarely, to save CPU time.
 fn keep_polling(client: Client, has_records: Arc<AtomicBool>) -> Client {
     let polled = client.clone();
     drop(executor::spawn(async move {
@@ -141,12 +141,12 @@ fn keep_polling(client: Client, has_records: Arc<AtomicBool>) -> Client {
     client
 }
 
-/// A client.
+/// A client of Ringlog, as a connection of the load generator.
 pub struct RinglogConnection {
     client: Client,
     broker_version: String,
     settings: Ringlog,
-    /// It has a producer or a consumer.
+    /// Whether the client has a producer or a consumer.
     has_records: Arc<AtomicBool>,
 }
 
@@ -189,7 +189,7 @@ impl Connection for RinglogConnection {
             Err(AdminError::UnknownTopic { .. }) => {}
             Err(error) => return Err(error.into()),
         }
-        // A topic cannot have the level `none`, because its records must become readable at some moment.
+        // A topic cannot have the ack level `none`, because its records must become readable at some moment.
         let level = if self.settings.ack == Ack::Disk { Ack::Disk } else { Ack::Memory };
         let created =
             admin.create_topic(topic).partitions(partitions).config("ack", level.name()).send().await?;
@@ -243,7 +243,7 @@ impl Connection for RinglogConnection {
     }
 }
 
-/// A producer.
+/// A producer of Ringlog, as a publisher of the load generator.
 pub struct RinglogPublisher {
     producer: Producer,
 }
@@ -273,7 +273,7 @@ impl Publisher for RinglogPublisher {
     }
 }
 
-/// A delivery.
+/// The future of a record's acknowledgement.
 pub struct RinglogAck {
     delivery: Delivery,
 }
@@ -286,7 +286,7 @@ impl Future for RinglogAck {
     }
 }
 
-/// A consumer.
+/// A consumer of Ringlog, as a subscriber of the load generator.
 pub struct RinglogSubscriber {
     consumer: Consumer,
 }

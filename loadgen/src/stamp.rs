@@ -1,5 +1,5 @@
 //! The data at the start of every record. With it, the receiver knows who sent the record and when it was
-//! due, and can check that it is undamaged.
+//! due, and can check that it is not corrupt.
 //!
 //! | bytes | content | |---|---| | 0–3 | magic | | 4–7 | CRC-32C of all bytes from 8 on, including the
 //! payload | | 8–15 | run | | 16–19 | producer | | 20–23 | partition to which it was sent | | 24–31 |
@@ -18,15 +18,15 @@ const MAGIC: u32 = 0x474C_4452; // "RDLG"
 /// The data at the start of every record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// The run that sent it. Several runs can share a topic, and ignore each other's records.
+    /// The run that sent the record. Several runs can share a topic, and ignore each other's records.
     pub run: u64,
     /// The producer in that run.
     pub producer: u32,
-    /// The partition to which it was sent.
+    /// The partition to which the record was sent.
     pub partition: u32,
     /// The record's number among the records of this producer and partition, from 0.
     pub sequence: u64,
-    /// When it was due.
+    /// When the record was due.
     pub due_ns: u64,
 }
 

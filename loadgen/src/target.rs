@@ -19,14 +19,14 @@ pub trait Target: Clone + Send + Sync + 'static {
     /// A connection of a worker thread.
     type Connection: Connection;
 
-    /// The executor that its client needs.
+    /// The executor that the target's client needs.
     fn executor(&self) -> Executor;
 
     /// Connects. Called on each worker thread, inside its executor, once for each connection.
     fn connect(&self) -> impl Future<Output = Result<Self::Connection, TargetError>>;
 }
 
-/// A connection. What that is depends on the system's client.
+/// A connection to the target. The target's client decides what a connection consists of.
 pub trait Connection: 'static {
     /// See [`Connection::publisher`].
     type Publisher: Publisher;
@@ -64,7 +64,7 @@ pub trait Connection: 'static {
 
 /// Sends records to one topic.
 pub trait Publisher: 'static {
-    /// The acknowledgement of a record. If it is dropped, nothing waits for it.
+    /// The acknowledgement of a record. If it is dropped, the acknowledgement is ignored.
     type Ack: Future<Output = Result<(), TargetError>> + Unpin + 'static;
 
     /// Waits until the client accepts the record. Returns the future of its acknowledgement.
@@ -145,7 +145,7 @@ pub struct Description {
     pub version: String,
     /// The address of the broker. It is also used to find the process of a local broker.
     pub address: String,
-    /// What its acknowledgements mean, with these settings.
+    /// What the system's acknowledgements mean, with these settings.
     pub ack_class: AckClass,
     /// Settings of client, topic and broker that affect a comparison.
     pub settings: BTreeMap<String, String>,

@@ -24,13 +24,13 @@ type Origin = (u64, u32, u32);
 /// The records that one producer has sent to one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// The run in its stamps.
+    /// The run, as in the stamps of the records.
     pub run: u64,
     /// The producer.
     pub producer: u32,
     /// The partition.
     pub partition: u32,
-    /// How many records it has sent. Their sequences are 0 to `sent - 1`.
+    /// How many records the producer has sent. Their sequences are 0 to `sent - 1`.
     pub sent: u64,
     /// The records without an acknowledgement.
     pub unacked: Ranges,
@@ -47,7 +47,7 @@ pub struct Ledger {
 struct Track {
     /// The sequence after the highest one that was received.
     next: u64,
-    /// The missing sequences below it.
+    /// The missing sequences below `next`.
     gaps: Ranges,
     /// The offset of the record with the highest sequence.
     last_offset: u64,

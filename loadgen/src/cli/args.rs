@@ -13,10 +13,10 @@ use crate::ringlog::Driver;
 use crate::workload::{Arrivals, Keys, Load, Payload, Sizes};
 
 const DEFAULT_RATE: f64 = 1000.0;
-/// At higher rates, the time between two records is less than a nanosecond.
+/// The highest allowed rate. Above it, the time between two records is less than a nanosecond.
 const MAX_RATE: f64 = 1e9;
 const MAX_MEMBERS: u32 = 1024;
-/// Twice the time that a sleeping thread of a virtual machine needs to wake up.
+/// The default of `--spin`: twice the time that a sleeping thread of a virtual machine needs to wake up.
 const SPIN: Duration = Duration::from_micros(100);
 
 /// The options that all runs have.

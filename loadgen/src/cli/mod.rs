@@ -237,8 +237,8 @@ fn show_usage(error: &clap::Error) -> ExitCode {
     print(error.render().to_string().as_bytes(), 0)
 }
 
-/// Writes to standard output. If the reader has closed its end, that is no error, and the exit code stays the
-/// same.
+/// Writes to standard output. If the reader has closed its end, that is not an error, and the exit code stays
+/// the same.
 fn print(text: &[u8], code: u8) -> ExitCode {
     match Stdout::open().and_then(|mut output| output.write_all(text)) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {

@@ -24,7 +24,7 @@ use crate::workload::{KeySource, Load, PayloadSource};
 /// How long an idle thread polls with `--wait spin`.
 const SPIN: Duration = Duration::from_micros(50);
 
-/// One call of the program.
+/// One invocation of the program.
 pub struct Session {
     args: RunArgs,
     target: Ringlog,
@@ -231,7 +231,7 @@ impl Session {
         result
     }
 
-    /// A result that is not checked for lateness.
+    /// Builds a result, without checking whether the generator was too late.
     pub fn result_of(&self, command: Command, outcome: Outcome) -> RunResult {
         let Outcome {
             description,

@@ -113,7 +113,7 @@ pub async fn run(session: &mut Session, args: &SweepArgs) -> Result<RunResult, S
             gave_out = Some(rate);
             break;
         }
-        // If the target kept up in spite of a late generator, that is valid. Only the latencies are not.
+        // A rate that the target kept up with counts even if the generator was late. Its latencies do not.
         search.note(rate, tried.kept_up);
     }
     let Found { phases, books, to_the_end, last } = found;
@@ -146,7 +146,7 @@ struct Found {
 struct Tried {
     phase: Phase,
     kept_up: bool,
-    /// An error has ended the sweep, or the user has.
+    /// Whether an error or the user has ended the sweep.
     ended: bool,
 }
 

@@ -9,14 +9,14 @@ use crate::executor::now_ns;
 use crate::target::{Extent, Incoming, Subscriber, TargetError};
 use crate::verify::{Ledger, MAX_FAULTS};
 
-/// Larger than every end offset.
+/// The next offset of a partition that another consumer reads. It is larger than every end offset.
 const NOT_MINE: u64 = u64::MAX;
 
 /// The state of a consumer, which is also read after its end.
 pub struct Reading {
     index: u32,
     worker: Rc<Worker>,
-    /// The index of its topic in the plan.
+    /// The index of the consumer's topic in the plan.
     pub topic: usize,
     /// The next offset of each partition of the topic; `NOT_MINE` for the partitions of other consumers.
     next: RefCell<Vec<u64>>,
@@ -41,7 +41,7 @@ impl Reading {
         })
     }
 
-    /// Receives records until it is dropped.
+    /// Receives records until the future is dropped.
     pub async fn run(self: Rc<Self>, mut subscriber: impl Subscriber) {
         let mut records: Vec<Incoming> = Vec::new();
         loop {
@@ -90,7 +90,7 @@ impl Reading {
         *self.until.borrow_mut() = Some(ends);
     }
 
-    /// Takes the record of what it has received.
+    /// Takes the ledger of the records that the consumer has received.
     pub fn take_ledger(&self) -> Ledger {
         self.ledger.take()
     }

@@ -22,9 +22,10 @@ use crate::workload::Load;
 const HEAD_START_NS: u64 = 20_000_000;
 /// How often interrupts and the backlog of consumers are checked.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// How much longer than its target a worker may take to answer.
+/// The extra time that a worker has to answer, beyond the timeout for its target.
 const GRACE: Duration = Duration::from_secs(2);
-/// Consumers with a smaller backlog have caught up. At high rates, a tenth of a second's records is allowed.
+/// Consumers with at most this backlog have caught up. At high rates, the records of a tenth of a second are
+/// allowed.
 const CAUGHT_UP: u64 = 100;
 
 /// Connects a run with its user.
@@ -33,7 +34,7 @@ pub struct Watch {
     pub interrupted: Arc<AtomicBool>,
     /// The progress line on the terminal.
     pub progress: Progress,
-    /// The broker's process. `None`: it is searched for.
+    /// The broker's process id. With `None`, the process is found by its listening address.
     pub broker_pid: Option<u32>,
     /// When the command started. The times of intervals count from then.
     pub began_ns: u64,
@@ -119,7 +120,7 @@ struct Coordinator<'a> {
 /// Why a wait for events ended.
 enum Next {
     Event(Event),
-    /// It is time to check the run.
+    /// It is time for the periodic check of the run.
     Look,
     /// All workers have ended.
     Gone,
@@ -323,7 +324,7 @@ impl Coordinator<'_> {
     }
 
     /// Reads the ends of the topics, when every record has an answer and can be read. An ack can come earlier
-    /// than that, if its level is lower than the topic's.
+    /// than that, if its ack level is lower than the topic's.
     async fn ends(&mut self, before: u64) -> Option<Arc<Extents>> {
         let deadline_ns = now_ns() + self.plan.timeout.as_nanos() as u64;
         let expected = before + self.control.acked.load(Ordering::Relaxed);
@@ -353,7 +354,7 @@ impl Coordinator<'_> {
         }
     }
 
-    /// Waits until the consumers have reached these ends. True if they have.
+    /// Waits until the consumers have reached these ends. Returns whether they did.
     async fn consume(&mut self, ends: Arc<Extents>) -> bool {
         self.tell(|| Order::ReadUntil(Arc::clone(&ends)));
         let mut silence = Silence::new(&self.control, self.plan.timeout, true);
@@ -491,7 +492,7 @@ impl Coordinator<'_> {
     }
 }
 
-/// Ends for consumers that read other programs' records: they never reach them.
+/// End offsets that are never reached, for consumers that read other programs' records.
 fn endless(extents: &Extents) -> Extents {
     let endless = |extent: &Extent| Extent { start: extent.start, end: u64::MAX };
     extents.iter().map(|topic| topic.iter().map(endless).collect()).collect()

@@ -123,7 +123,7 @@ async fn run<T: Target>(
 struct Crew<C: Connection> {
     worker: Rc<Worker>,
     connections: Vec<Rc<C>>,
-    /// Opened, but not started.
+    /// The producers that are open, but have not started.
     producers: Vec<Producer<C>>,
     readers: Vec<Reader<C>>,
     readings: Vec<Rc<Reading>>,
@@ -157,7 +157,7 @@ impl<C: Connection> Reader<C> {
 }
 
 impl<C: Connection> Crew<C> {
-    /// Executes an order. True after the last one.
+    /// Executes an order. Returns true after the last order.
     async fn obey(&mut self, order: Order) -> bool {
         match order {
             Order::Prepare => {

@@ -24,7 +24,7 @@ pub struct Maker {
 }
 
 impl Maker {
-    /// For producer `index`.
+    /// Creates the source of the records of producer `index`.
     pub fn new(plan: &Plan, index: u32) -> Maker {
         Maker {
             sizes: plan.sizes.clone(),
@@ -40,7 +40,7 @@ impl Maker {
     pub fn key(&mut self) -> Option<Bytes> {
         let key = self.keys.next(&self.random)?;
         self.make_room(24);
-        // Memory takes every write.
+        // A write to memory cannot fail.
         let _ = write!((&mut self.arena).writer(), "key-{key:012}");
         Some(self.arena.split().freeze())
     }

@@ -105,7 +105,7 @@ impl<C: Connection> Producer<C> {
         }
     }
 
-    /// The state that remains after the producer.
+    /// The state that remains after the producer has ended.
     pub fn flow(&self) -> Rc<Flow<<C::Publisher as Publisher>::Ack>> {
         Rc::clone(&self.flow)
     }
@@ -198,7 +198,7 @@ impl<C: Connection> Producer<C> {
         false
     }
 
-    /// Sends one record. True if the client made it wait.
+    /// Sends one record. Returns true if the client did not accept it at once.
     async fn send(&mut self, due_ns: u64) -> bool {
         let key = self.maker.key();
         let partition = match &key {
@@ -312,7 +312,7 @@ impl<A: Future<Output = Result<(), TargetError>> + Unpin + 'static> Flow<A> {
     }
 
     /// Waits until fewer than `limit` records are unanswered. Call this only within `collect_beside`, which
-    /// polls it again.
+    /// polls the future again.
     async fn room(&self, limit: u64) {
         poll_fn(|_| if self.outstanding.get() < limit { Poll::Ready(()) } else { Poll::Pending }).await;
     }

@@ -42,7 +42,7 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// An empty one.
+    /// An empty bucket for the second `index`.
     pub fn new(index: u64) -> Bucket {
         // Three digits are a valid setting.
         let histogram = Histogram::new(3).expect("three significant digits");
@@ -99,7 +99,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Closed buckets go to `closed`.
+    /// Creates a recorder that sends its closed buckets to `closed`.
     pub fn new(closed: flume::Sender<Bucket>) -> Recorder {
         Recorder { measure_ns: u64::MAX, bucket: Bucket::new(0), closed }
     }
@@ -114,12 +114,12 @@ impl Recorder {
         due_ns >= self.measure_ns
     }
 
-    /// The present bucket, if the measurement has started.
+    /// The current bucket, if the measurement has started.
     pub fn at(&mut self, now_ns: u64) -> Option<&mut Bucket> {
         let index = now_ns.checked_sub(self.measure_ns)? / BUCKET_NS;
         while self.bucket.index < index {
             let next = Bucket::new(self.bucket.index + 1);
-            // If the run was given up, the receiver is gone.
+            // If the run was abandoned, the receiver is gone.
             let _ = self.closed.send(std::mem::replace(&mut self.bucket, next));
         }
         Some(&mut self.bucket)

@@ -19,7 +19,7 @@ struct Shared {
 }
 
 impl Scope {
-    /// Ends all guarded futures, and wakes them for that.
+    /// Ends all guarded futures, and wakes them so that they notice.
     pub fn end(&self) {
         self.shared.ended.set(true);
         let wakers = self.shared.wakers.take();

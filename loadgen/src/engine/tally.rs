@@ -22,15 +22,15 @@ pub struct Tally {
     backlogs: Vec<Option<u64>>,
     total: Bucket,
     intervals: Vec<Interval>,
-    /// The first second of the present phase.
+    /// The first second of the current phase.
     first: u64,
     /// The next second to complete.
     next: u64,
 }
 
 impl Tally {
-    /// For this many workers. The measurement starts at `measure_ns`, which is `offset_seconds` after the
-    /// start of the command.
+    /// Creates a tally for this many workers. The measurement starts at `measure_ns`, which is
+    /// `offset_seconds` after the start of the command.
     pub fn new(workers: u32, measure_ns: u64, offset_seconds: f64) -> Tally {
         Tally {
             workers,

@@ -35,7 +35,7 @@ pub enum Event {
     ConsumerEnded(String),
     /// All producers have ended, and every record has an answer.
     Published,
-    /// The present contents of the topics.
+    /// The current contents of the topics.
     Looked(Result<Extents, TargetError>),
     /// Every consumer has read to its end.
     Consumed,
@@ -48,15 +48,15 @@ pub enum Event {
 /// What a worker's producers have sent, and what its consumers have received.
 #[derive(Clone, Debug, Default)]
 pub struct Books {
-    /// For each producer and partition.
+    /// The sent records, for each producer and partition.
     pub accounts: Vec<Account>,
-    /// For each consumer.
+    /// The received records, for each consumer.
     pub ledgers: Vec<Ledger>,
 }
 
 /// A consumer, as its worker sees it.
 pub trait Reads {
-    /// Whether it has read everything that it must read.
+    /// Whether the consumer has read everything that it must read.
     fn is_at_its_end(&self) -> bool;
 }
 
@@ -102,7 +102,7 @@ impl Worker {
         }
     }
 
-    /// A producer sends no more records.
+    /// Notes that a producer sends no more records.
     pub fn producer_ended(&self) {
         self.publishing.set(self.publishing.get() - 1);
         self.look_whether_published();
@@ -129,7 +129,7 @@ impl Worker {
         }
     }
 
-    /// A consumer cannot continue.
+    /// Reports that a consumer cannot continue.
     pub fn consumer_ended(&self, words: String) {
         self.say(Event::ConsumerEnded(words));
     }
@@ -183,8 +183,8 @@ impl Worker {
         }
     }
 
-    /// Whether a record of this run is measured depends on when it was due, as when it was sent. For a record
-    /// of an earlier run, it depends on when it was received.
+    /// Counts a received record. Its due time decides whether it is measured, as on the producer's side. For
+    /// a record of an earlier run, the time of receipt decides.
     pub fn note_received(&self, now_ns: u64, stamp: &Stamp, bytes: u64) {
         let live = stamp.run == self.plan.run;
         let counted_as_of = if live { stamp.due_ns } else { now_ns };

@@ -26,7 +26,7 @@ pub fn run<F: Future>(wait: WaitPolicy, main: F) -> io::Result<F::Output> {
         .preempt_timer(LOOK_AT_RINGS)
         .spin_before_park(spin)
         .make()
-        // Its error is not `Sync`.
+        // The error type of glommio is not `Sync`.
         .map_err(|error| io::Error::other(error.to_string()))?;
     Ok(executor.run(main))
 }

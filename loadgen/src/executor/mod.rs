@@ -84,7 +84,7 @@ pub async fn sleep_until(due_ns: u64) {
     }
 }
 
-/// Starts a task on this thread. It continues when the returned handle is dropped.
+/// Starts a task on this thread. The task continues even if the returned handle is dropped.
 ///
 /// # Panics
 /// Outside [`Executor::run`].

@@ -22,10 +22,10 @@ pub enum ReportError {
     /// The table cannot be written.
     #[error("cannot write the table: {0}")]
     Output(io::Error),
-    /// The charts of a sweep are over the load, all others over time.
+    /// Sweeps and other results cannot share a page: a sweep's charts are by load, all others by time.
     #[error("a sweep and another command's result do not fit on one page; call report for each kind")]
     MixedPage,
-    /// The times of a log begin at the start of one run.
+    /// A histogram log cannot have several results, because its times count from the start of one run.
     #[error("--hdr needs exactly one result; call report once for each")]
     LogOfSeveral,
 }

@@ -30,11 +30,11 @@ struct Line<'a> {
 
 /// The whole log.
 ///
-/// # Errors If a histogram of the result is damaged.
+/// # Errors If a histogram of the result is corrupt.
 pub fn log(result: &RunResult) -> Result<Vec<u8>, ResultError> {
     let mut lines: Vec<Line<'_>> =
         result.phases.iter().flat_map(|phase| lines_of(phase, result.phases.len() > 1)).collect();
-    // Readers expect the order of time.
+    // Readers of the log expect the lines in time order.
     lines.sort_by(|a, b| a.at_seconds.total_cmp(&b.at_seconds));
 
     let mut out = Vec::new();
@@ -104,7 +104,7 @@ fn lines_of(phase: &Phase, name_phase: bool) -> Vec<Line<'_>> {
     lines
 }
 
-/// A tag must not contain these characters.
+/// Replaces the characters that a tag must not contain.
 fn tag_text(text: &str) -> String {
     text.chars().map(|character| if " ,\r\n".contains(character) { '_' } else { character }).collect()
 }

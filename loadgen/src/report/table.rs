@@ -222,7 +222,7 @@ mod tests {
         String::from_utf8(out).unwrap()
     }
 
-    /// Columns at which the cells of consecutive lines end.
+    /// The first line of the table that starts with `begin`.
     fn line_of<'a>(text: &'a str, begin: &str) -> &'a str {
         text.lines()
             .find(|line| line.trim_start().starts_with(begin))

@@ -11,7 +11,7 @@ pub enum Load {
     Rate {
         /// Records per second, over all producers.
         per_second: f64,
-        /// How they are distributed in time.
+        /// How the records are distributed in time.
         arrivals: Arrivals,
     },
     /// A closed loop: each producer keeps this many records in flight.
@@ -38,7 +38,7 @@ impl fmt::Display for Arrivals {
     }
 }
 
-/// The open-loop schedule of one producer, in nanoseconds after the start. It never goes back.
+/// The open-loop schedule of one producer, in nanoseconds after the start. Its times never decrease.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     gap_ns: f64,

@@ -34,7 +34,7 @@ fn end_to_end_measures_both_latencies_of_every_record() {
         "glommio",
     ] {
         let ran = || broker.loadgen(&format!("{run} --driver {driver}")).finish();
-        // See `LOOK_AT_RINGS`.
+        // Tries once more if glommio hangs at its start: see `LOOK_AT_RINGS`.
         let has_begun = |ran: &Ran| driver != "glommio" || !ran.stderr.contains("did not answer");
         let result = Some(ran()).filter(has_begun).unwrap_or_else(ran).good();
         let phase = only_phase(&result);

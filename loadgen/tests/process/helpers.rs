@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 const LOADGEN: &str = env!("CARGO_BIN_EXE_ringlog-loadgen");
 
-/// A broker with a new folder; killed when it is dropped.
+/// A broker with a new data directory; killed when it is dropped.
 pub struct Broker {
     process: BrokerProcess,
     pub address: String,
@@ -30,7 +30,7 @@ impl Broker {
         Broker { address: process.address.to_string(), process, data }
     }
 
-    /// Kills the broker, and starts another one with the same folder and address.
+    /// Kills the broker, and starts another one with the same data directory and address.
     pub fn restart(&mut self) {
         self.process.running.kill();
         self.process = serve(self.data.path(), &["--listen", &self.address]);

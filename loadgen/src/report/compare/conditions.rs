@@ -8,7 +8,7 @@ use crate::result::RunResult;
 
 use super::super::{units, verdict};
 
-/// The reasons why they must not be compared. Empty if they may.
+/// The reasons why the two sides must not be compared. Empty if they may.
 pub fn refusals(a: &[RunResult], b: &[RunResult]) -> Vec<String> {
     let mut refusals = Vec::new();
     for (side, number, result) in numbered("A", a).chain(numbered("B", b)) {

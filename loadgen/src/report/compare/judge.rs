@@ -6,7 +6,7 @@ use crate::statistics;
 /// One figure of both sides.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Comparison {
-    /// Its name.
+    /// The figure's name.
     pub name: &'static str,
     /// The value of A, as text.
     pub a: String,
@@ -35,7 +35,7 @@ pub enum Verdict {
     NotJudged(String),
 }
 
-/// Compares all figures that both sides have, or only those in `names`. `seed` is that of the draws.
+/// Compares all figures that both sides have, or only those in `names`. `seed` seeds the bootstrap draws.
 pub fn compare(a: &Side, b: &Side, names: &[String], bound: f64, seed: u64) -> Vec<Comparison> {
     let wanted = FIGURES.iter().filter(|(name, _)| names.is_empty() || names.iter().any(|one| one == name));
     wanted

@@ -60,7 +60,7 @@ pub struct CompareArgs {
 /// The comparisons of one phase, or of all.
 struct Group {
     label: String,
-    /// What its intervals mean.
+    /// What the intervals of these comparisons mean.
     interval: &'static str,
     comparisons: Vec<Comparison>,
 }

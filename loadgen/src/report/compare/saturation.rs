@@ -8,7 +8,7 @@ use super::super::units;
 use super::judge::{Comparison, Verdict, verdict};
 
 /// The target saturates between these rates: the highest one that it handled, and the next one that was
-/// tried. The second is infinite if it handled all.
+/// tried. The second is infinite if the target handled all rates.
 struct Bracket {
     kept_up: f64,
     too_much: f64,

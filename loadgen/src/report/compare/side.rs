@@ -84,7 +84,7 @@ impl<'a> Side<'a> {
         Ok(Side { runs, ack, end_to_end })
     }
 
-    /// Every second once.
+    /// The draw that contains every second once.
     pub fn whole(&self) -> Draw {
         vec![1; self.runs.iter().copied().map(<[Interval]>::len).sum()]
     }

@@ -172,7 +172,7 @@ fn sweeps_compare_their_saturation_and_the_rates_that_both_kept_up_with() {
     let (_, text) = compare(&a, &b);
     assert!(line(&text, "all rates").contains("left open by the steps"), "{text}");
     assert!(text.contains("8,000/s offered") && !text.contains("10,000/s offered"), "{text}");
-    // B does not keep up with what is half of A's.
+    // B saturates at a quarter of A's rate.
     b.saturation = Some(2_000.0);
     let (outcome, text) = compare(&a, &b);
     assert_eq!(outcome.unwrap(), Outcome::Regression, "{text}");
