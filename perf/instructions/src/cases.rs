@@ -25,9 +25,9 @@ use ringlog_storage::{
 
 /// A step: its name, and a function that runs it several times.
 pub struct Case {
-    /// Its name in the file with the budgets.
+    /// The case's name in the file with the budgets.
     pub name: &'static str,
-    /// Runs it this many times.
+    /// Runs the step this many times.
     pub run: fn(u64),
 }
 
@@ -48,8 +48,8 @@ pub const CASES: &[Case] = &[
     Case { name: "Kafka: read and answer a fetch", run: kafka_fetch },
 ];
 
-/// Small, so that the count shows the work per record, and not the copying of its bytes. The goals measure
-/// that.
+/// The size of a record. It is small, so that the count shows the work per record, and not the copying of its
+/// bytes. The speed goals measure the copying.
 const RECORD_BYTES: usize = 100;
 const HANDLE: u32 = 7;
 const ACK: u8 = Ack::Disk.flags();
@@ -202,7 +202,7 @@ fn read(header: &BatchHeader, batch: &[u8]) -> usize {
     records.inspect(|record| assert!(record.is_ok(), "a good record")).count()
 }
 
-/// What comes on top of "append a batch".
+/// The work of a Kafka produce request, in addition to "append a batch".
 fn kafka_produce(count: u64) {
     let data = PartitionProduceData::default().with_records(Some(fill(&mut builder(), 1)));
     let topic =
