@@ -10,9 +10,9 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::failure::Failure;
 
-/// Where brokers, echo servers and disk writers run.
+/// The CPU on which brokers, echo servers and disk writers run.
 pub const SERVER_CPU: usize = 0;
-/// Where the measuring client runs.
+/// The CPU on which the measuring client runs.
 pub const CLIENT_CPU: usize = 1;
 
 /// The configuration of a server's core.
@@ -42,8 +42,8 @@ where
     })
 }
 
-/// Measures the CPU time of the whole machine since its creation, because a process's own CPU time does not
-/// include kernel threads and interrupts. The CPU time of other programs is subtracted.
+/// Measures the CPU time of the whole machine from `Busy::begin` on, because a process's own CPU time does
+/// not include kernel threads and interrupts. The CPU time of other programs is subtracted.
 pub struct Busy {
     begun: Instant,
     cpus: f64,
@@ -98,7 +98,7 @@ fn idle_seconds() -> Result<(f64, f64), Failure> {
 
 /// The CPU seconds that all other programs and their ended children have used so far.
 fn seconds_of_others(ours: &[u32]) -> Result<f64, Failure> {
-    // A process may have ended. Then its parent has its time.
+    // A process may have ended. Then its time counts for its parent.
     let others = all_processes()?.flatten().filter(|process| !ours.contains(&(process.pid as u32)));
     Ok(seconds_of(others.filter_map(|process| user_ticks(&process.stat().ok()?)).sum()))
 }

@@ -31,16 +31,16 @@ pub fn binary() -> Result<&'static Path, Failure> {
 /// A running server; killed when dropped.
 pub struct Server {
     running: Running,
-    /// Where it listens.
+    /// The address at which the server listens.
     pub address: SocketAddr,
-    /// Where it listens for clients of Kafka's protocol, if it does.
+    /// The address for clients of Kafka's protocol, if the server has one.
     pub kafka_address: Option<SocketAddr>,
-    /// From the start of the process until it was ready.
+    /// The time from the start of the process until it was ready.
     pub started_in: Duration,
 }
 
 impl Server {
-    /// Starts a broker. The folder may contain data.
+    /// Starts a broker. The data directory may contain data.
     pub fn broker(data_dir: &Path, wait: Wait) -> Result<Server, Failure> {
         Server::broker_with(data_dir, wait, [""; 0])
     }
@@ -59,18 +59,18 @@ impl Server {
         Ok(Server { running, address, kafka_address: None, started_in: begun.elapsed() })
     }
 
-    /// Starts a broker with this interface of the kernel.
+    /// Starts a broker with this I/O backend.
     pub fn with_backend(data_dir: &Path, wait: Wait, backend: Backend) -> Result<Server, Failure> {
         Server::broker_with(data_dir, wait, ["--io", &backend.to_string()])
     }
 
-    /// Starts a broker with an admin port, and returns that too.
+    /// Starts a broker with an admin port, and also returns the address of that port.
     pub fn with_admin_port(data_dir: &Path, wait: Wait) -> Result<(Server, SocketAddr), Failure> {
         let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         Ok((Server::broker_with(data_dir, wait, ["--admin-listen", &free.to_string()])?, free))
     }
 
-    /// Where it listens for clients of Kafka's protocol.
+    /// The broker's address for clients of Kafka's protocol.
     pub fn for_kafka_clients(&self) -> Result<SocketAddr, Failure> {
         Ok(self.kafka_address.ok_or("the broker does not listen for clients of Kafka")?)
     }
@@ -108,7 +108,7 @@ impl Server {
         let free = [0; 3].map(|_| TcpListener::bind("127.0.0.1:0"));
         let addresses = free.map(|listener| Ok(listener?.local_addr()?.to_string()));
         let nodes = addresses.into_iter().collect::<Result<Vec<String>, Failure>>()?.join(",");
-        // A node starts when it has found the others.
+        // The nodes start in parallel, because a start ends only when the node has found the others.
         std::thread::scope(|scope| {
             let start = |node: u32| {
                 let (nodes, data) = (&nodes, folder.join(node.to_string()));

@@ -17,7 +17,7 @@ use crate::wire::{Connection, Pipeline, Subscriber, Until, batch_of};
 /// More credit than any sample needs.
 const ENOUGH_CREDIT: u32 = i32::MAX as u32;
 
-/// Records with one at a time in flight, at ack levels `disk` and `memory`.
+/// Measures single records, with one in flight, at ack levels `disk` and `memory`.
 pub struct AckCase<'a> {
     world: &'a World,
     echo: EchoClient,
@@ -143,7 +143,7 @@ impl Case for DeliveryCase<'_> {
     }
 }
 
-/// Measures E with the client's CPU.
+/// Measures E, the round trip of an echo, on the client's CPU.
 pub fn echo_on_client_cpu(echo: &mut EchoClient, count: usize) -> Result<Latencies, Failure> {
     on_client_cpu(|| async { echo.round_trips(count) })
 }

@@ -1,5 +1,5 @@
 //! Goal 20: Ringlog and Kafka get the same prepared requests, each on one CPU. A real client would use all of
-//! its own CPU first, and hide the broker.
+//! its own CPU first, and hide the broker's limit.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -17,7 +17,8 @@ use crate::process::Server;
 use crate::wire::{KafkaConnection, batch_of, compressed_batch, large_batch, run_kafka_producers};
 
 const CONSUMERS: usize = 100;
-/// The producer is at most so many batches ahead of the mean consumer, so that all stay at the end.
+/// The producer is at most this many batches ahead of the average consumer, so that all consumers stay near
+/// the log end.
 const AHEAD: usize = 4;
 
 /// What is measured.
@@ -79,10 +80,10 @@ impl<'a> AgainstKafka<'a> {
         let own_settings = vec![("ack", if is_flushed { "disk" } else { "memory" })];
         let mut settings = vec![("file.delete.delay.ms", "0")];
         settings.extend(is_flushed.then_some(("flush.messages", "1")));
-        // The test of this program has no Kafka, and lets Ringlog stand in for it.
+        // The test of this program has no Kafka, and uses Ringlog in its place.
         let theirs = world.kafka.map_or((ours, own_settings.clone()), |kafka| (kafka, settings));
         let case = AgainstKafka { world, work, sides: [theirs, (ours, own_settings)], _server: server };
-        // Java compiles what runs often.
+        // Warms up Kafka's JVM, which compiles the code that runs often.
         for _ in 0..world.scale.rounds.min(4) {
             case.run(0)?;
         }
@@ -122,7 +123,7 @@ impl<'a> AgainstKafka<'a> {
     }
 }
 
-/// Writes so many bytes, and reads them. Returns the CPU time of the broker for that, in µs per MB.
+/// Writes this many bytes, and reads them. Returns the broker's CPU time for the reads, in µs per MB.
 async fn replay(broker: &Broker, topic: &str, bytes: usize) -> Result<f64, Failure> {
     let (mut client, batch) = (KafkaConnection::open(broker.address).await?, large_batch(256 << 10)?);
     let batches = bytes / batch.len();
@@ -137,7 +138,7 @@ async fn replay(broker: &Broker, topic: &str, bytes: usize) -> Result<f64, Failu
     Ok((seconds_of_process(broker.pid)? - before) * 1e12 / read as f64)
 }
 
-/// Returns what all consumers receive, in MB/s.
+/// Lets the consumers follow one producer. Returns their total throughput, in MB/s.
 async fn follow(
     address: SocketAddr,
     topic: &str,

@@ -28,7 +28,8 @@ const LARGE_IN_FLIGHT: usize = 8;
 /// writes.
 const SPREAD: usize = 64 << 10;
 const SPREAD_PARTITIONS: u32 = 64;
-/// The number of S's writes in flight, with which the disk reaches its full speed.
+/// The number of writes in flight for S (sequential direct writes). With this many, the disk reaches its full
+/// speed.
 pub const S_DEPTH: usize = 4;
 /// The time for the broker to finish its writes in the background.
 pub const SETTLED: Duration = Duration::from_millis(300);
@@ -38,7 +39,7 @@ const N_OUT: &str = "N out, MB/s";
 const S: &str = "S, MB/s";
 pub const S_NEW: &str = "S into a new file, synced, MB/s";
 
-/// Measures N, with iperf3 if that is installed.
+/// Measures N, the throughput over loopback, with iperf3 if that is installed.
 struct Loopback {
     iperf: Option<Iperf>,
 }

@@ -86,7 +86,7 @@ pub struct Row {
 
 /// A measurement that is repeated, with reference and subject in turn.
 pub trait Case {
-    /// The rows of the table that it gives.
+    /// The rows that this case adds to the table.
     fn rows(&self) -> Vec<Row>;
 
     /// Measures the reference (A).
@@ -95,6 +95,6 @@ pub trait Case {
     /// Measures Ringlog (B).
     fn subject(&mut self) -> Result<Sample, Failure>;
 
-    /// Whether a pair is not valid if the disk's speed changes between its two samples.
+    /// Whether a pair must be dropped if the disk's speed changes between its two samples.
     fn needs_steady_disk(&self) -> bool;
 }

@@ -22,9 +22,9 @@ use crate::wire::{Connection, Pipeline, RECORD_BYTES, Until};
 
 /// The records of one batch. Each batch is sent twice, so one half of all records is replaced.
 const RECORDS: usize = 60;
-/// How many records are sent before the next look at the files.
+/// How many records are sent between two checks of the segment files.
 const AT_ONCE: usize = 50;
-/// The segments of a topic.
+/// The number of segments of a topic.
 const SEGMENTS: usize = 16;
 /// The time for the broker to finish its writes in the background.
 const SETTLED: Duration = Duration::from_millis(300);
@@ -116,7 +116,7 @@ impl Case for CompactionCase<'_> {
                 limit: Limit::AtMost(1.5),
                 ratio: |limits, ours| ours.get(DURING) / limits.get(ALONE),
             },
-            // A synced write waits for everything that was written before it.
+            // A synced write (fsync) waits for everything that was written before it.
             Row {
                 goal: 18,
                 what: "the same / while a file is copied",
@@ -165,7 +165,7 @@ impl Case for CompactionCase<'_> {
     }
 }
 
-/// A batch with keys that no other number has.
+/// A batch whose keys are unique to this `number`.
 fn keyed_batch(number: usize) -> Result<Bytes, Failure> {
     let mut builder = BatchBuilder::new(1 << 20);
     let now_ms = wall_clock_ms();

@@ -15,7 +15,7 @@ use crate::limits::echo::{E_SIZE, EchoClient, start_echo};
 use crate::process::Server;
 use crate::wire::{Pipeline, Until, batch_of};
 
-/// Records of a batch.
+/// The number of records in a batch.
 const BATCH: usize = 100;
 
 /// Compares single records and batches, at `disk` and `memory`, with an echo.
@@ -85,7 +85,7 @@ impl Case for CpuCase<'_> {
                 limit: Limit::AtMost(1.5),
                 ratio: |limits, ours| ours.get(SINGLE_DISK) / c(limits),
             },
-            // C does not use a disk. So the CPU time of a synced write is measured separately, and added.
+            // C (an echo) uses no disk. So the CPU time of a synced write is measured separately, and added.
             Row {
                 goal: 6,
                 what: "the same / (C + CPU of a synced 4 KiB write)",

@@ -1,4 +1,4 @@
-//! Goal 23: what a broker loses with `--io epoll`. It has no limit.
+//! Goal 23: how much slower a broker is with `--io epoll`. This goal has no limit.
 
 use ringlog_protocol::Ack;
 use ringlog_reactor::Backend;

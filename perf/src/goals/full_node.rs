@@ -13,7 +13,7 @@ use crate::wire::{Connection, Pipeline, Until, batch_of};
 /// The partitions of an idle topic: the most that a topic can have.
 const TOPIC_PARTITIONS: u32 = 10_000;
 const BUSY: &str = "busy";
-/// Restarts of each kind.
+/// The number of restarts of each kind.
 const RESTARTS: usize = 3;
 
 /// Creates idle topics with this many partitions in total. Returns how long each took, in milliseconds.

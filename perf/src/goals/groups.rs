@@ -12,7 +12,7 @@ use crate::process::Server;
 
 const TOPIC: &str = "records";
 const PARTITIONS: u32 = 16;
-/// Records are small, because a group's work is for each record, and the copies of large ones would hide it.
+/// Records are small, because a group has a cost per record, which the copying of large records would hide.
 const VALUE: &[u8] = &[7; 100];
 
 const PLAIN: &str = "consumer, the client's CPU ns per record";
@@ -52,7 +52,7 @@ impl GroupCase {
         Ok((spent.tv_sec as f64 * 1e9 + spent.tv_nsec as f64) / self.records as f64)
     }
 
-    /// Includes joining, the commits and leaving.
+    /// Measures the CPU time per record in a new group, including joining, the commits and leaving.
     fn through_new_group(&mut self, has_marks: bool) -> Result<f64, Failure> {
         self.groups += 1;
         let builder = self.client.consumer_group(&format!("group-{}", self.groups)).topics([TOPIC]);

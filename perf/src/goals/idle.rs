@@ -8,7 +8,7 @@ use crate::process::Server;
 /// Less than this counts as 0 %. It is one tick of the kernel's CPU clock in a few seconds.
 const ZERO_PERCENT: f64 = 0.5;
 
-/// Starts several brokers in turn on the same folder, and measures the last one.
+/// Starts several brokers in turn on the same data directory, and measures the last one.
 pub fn measure(world: &World) -> Result<Vec<Verdict>, Failure> {
     let folder = world.fresh_folder();
     let mut starts = Vec::new();

@@ -75,12 +75,12 @@ impl Case for FramesCase<'_> {
     }
 }
 
-/// Two connections send to the same partition. They get their cores in turn, so only one has that of the
-/// partition.
+/// Two connections send to the same partition. Connections are assigned to cores in turn, so only one of them
+/// is on the partition's core.
 pub struct OtherCoreCase<'a> {
     world: &'a World,
     broker: Server,
-    /// That on the partition's core, and the other one.
+    /// The producer on the partition's core, and the producer on the other core.
     producers: [KafkaPipeline; 2],
     turns: Turns,
 }

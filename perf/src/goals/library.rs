@@ -33,7 +33,7 @@ const WAYS: [(Driver, bool, [&str; 2]); 3] = [
     (Driver::Polled, true, ["library, polled, memory, p50, µs", "library, polled, disk, p50, µs"]),
 ];
 
-/// Call it on the client's CPU, which the client's thread inherits.
+/// Creates a producer. Call this on the client's CPU, which the client's thread inherits.
 fn producer(broker: &Server, driver: Driver, topic: &str, ack: Ack) -> Result<Producer, Failure> {
     let client = block_on(Client::builder().driver(driver).connect([broker.address.to_string()]))?;
     Ok(block_on(client.producer(topic).ack(ack).build())?)
@@ -129,7 +129,7 @@ impl<'a> BulkCase<'a> {
             say_missing("fio", "the speed in bulk is not compared");
             case.has_fio = false;
         }
-        // The broker makes its journal files meanwhile.
+        // A warm-up, during which the broker creates its journal files.
         case.subject()?;
         Ok(case)
     }
@@ -173,7 +173,7 @@ impl Case for BulkCase<'_> {
     }
 }
 
-/// Sends so many bytes to a new topic, in batches of the default size or of this one.
+/// Sends this many bytes to a new topic, in batches of the default size or of `batch_bytes`.
 fn in_bulk(broker: &Server, bytes: usize, batch_bytes: Option<usize>) -> Result<Sample, Failure> {
     let send_all = async || {
         let client = Client::connect([broker.address.to_string()]).await?;
@@ -228,7 +228,7 @@ impl<'a> BatchSizeCase<'a> {
                 Ok(())
             })?;
             bulk.join().map_err(|_| "a thread panicked")??;
-            // The bulk has ended some time before its thread.
+            // Skips the last samples: the bulk transfer ended some time before its thread did.
             let mut beside = Latencies::default();
             latencies
                 .into_iter()

@@ -1,5 +1,5 @@
-//! Goal 25: whether nodes and producers notice a crowd of clients that log in, and whether all of a much
-//! larger crowd are served.
+//! Goal 25: whether nodes and producers are slowed down by many clients that authenticate, and whether all
+//! clients of a much larger crowd are served.
 //!
 //! The clients use TLS and PLAIN, which costs the broker the most: it hashes the password itself.
 
@@ -30,7 +30,7 @@ const CROWD: usize = 300;
 /// A client with a wrong password leaves after this time, so the broker's pause does not slow it down.
 const PATIENCE: Duration = Duration::from_millis(300);
 const HANDSHAKE_EVERY: Duration = Duration::from_millis(10);
-/// A client that returns gives up after this time, as Kafka's producers do.
+/// A client that reconnects gives up after this time, as Kafka's producers do.
 const RETURNS_WITHIN: Duration = Duration::from_secs(120);
 
 /// The first node of a cluster, with TLS on both ports, and the clients for them.
@@ -73,7 +73,7 @@ impl Secured {
         Connection::for_login(self.broker.address, &self.client)?.log_in("admin", PASSWORD)
     }
 
-    /// Each guess is for another user, so that the limit for one user does not slow it down either.
+    /// Tries a wrong password. Each guess is for another user, to avoid the broker's limit for one user.
     fn guess(&self, number: usize) -> Result<(), Failure> {
         let mut connection = Connection::for_login(self.broker.address, &self.client)?;
         connection.begin_login(&format!("user-{number}"), "wrong")?;
@@ -125,7 +125,8 @@ pub struct LoginsCase<'a> {
     secured: Secured,
 }
 
-/// The names of a sample's values: the p99 of the producer, the median handshake of a node, and the logins.
+/// The names of a sample's values: the p99 of the producer, the median handshake of a node, and the rate of
+/// authentications.
 type Names = [&'static str; 3];
 const ALONE: Names = ["p99 without logins, µs", "node's handshake without logins, µs", "no logins a second"];
 const RIGHT: Names = ["p99 beside logins, µs", "node's handshake beside logins, µs", "logins a second"];
@@ -208,7 +209,7 @@ fn ratio<const VALUE: usize>(alone: &Sample, beside: &Sample) -> f64 {
     beside.values()[VALUE].1 / alone.values()[VALUE].1
 }
 
-/// All clients connect at the same moment. Each tries until it has logged in, and leaves.
+/// All clients connect at the same moment. Each tries until it has authenticated, and then disconnects.
 pub fn measure_return(world: &World) -> Result<Verdict, Failure> {
     let possible = usize::try_from(probe::raise_nofile()?.soft).unwrap_or(usize::MAX) * 3 / 4;
     let (clients, secured) = ((10 * world.scale.partitions as usize).min(possible), Secured::start(world)?);

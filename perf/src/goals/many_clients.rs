@@ -13,7 +13,8 @@ use crate::wire::{KafkaConnection, batch_of};
 
 const TOPIC: &str = "many";
 
-/// Ten of eleven clients have sent one record, and are idle. The others then send one a second.
+/// All clients connect and send records. Then ten of eleven stay idle, and the others send one record a
+/// second.
 pub fn measure(world: &World) -> Result<Vec<Verdict>, Failure> {
     // A broker gives a little less than half of its descriptors to clients.
     let possible = usize::try_from(probe::raise_nofile()?.soft).unwrap_or(usize::MAX) / 3;

@@ -1,4 +1,4 @@
-//! Goals 21 and 22: whether producers notice a reader of old records, or a scrape of a full node.
+//! Goals 21 and 22: whether producers are slowed down by a reader of old records, or a scrape of a full node.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -18,14 +18,15 @@ use crate::process::Server;
 use crate::wire::{Connection, KafkaConnection, Pipeline, Until, large_batch};
 
 const OLD: &str = "old";
-/// What a consumer that handles its records reads at most: 100 MB a second.
+/// The time that the reader spends on each byte. It limits the reader to 100 MB a second, like a consumer
+/// that processes its records.
 const BYTE_TAKES: Duration = Duration::from_nanos(10);
-/// Much more often than the usual 15 seconds.
+/// The time between two scrapes, which is much shorter than the usual 15 seconds.
 const SCRAPE_EVERY: Duration = Duration::from_secs(1);
 
 /// What runs beside the producer.
 enum Neighbour {
-    /// With the port, and the bytes of the log that are not in memory.
+    /// A reader of old records: its broker address, and the bytes of the log that are not in memory.
     Reader(SocketAddr, usize),
     Scraper(SocketAddr),
 }
@@ -44,7 +45,7 @@ const SCRAPED: &str = "p99 during scrapes, µs";
 
 impl<'a> NeighbourCase<'a> {
     pub fn with_reader(world: &'a World) -> Result<Self, Failure> {
-        // With the default memory, no record would be old.
+        // With the default memory, all records would stay in memory.
         let memory = (128 << 20).to_string();
         let broker = Server::for_kafka_with(&world.fresh_folder(), world.wait, &["--memory", &memory])?;
         let mut filler =

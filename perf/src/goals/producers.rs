@@ -13,7 +13,7 @@ use crate::wire::{Connection, ManyProducers, batch_of, run_many};
 
 const PRODUCERS: usize = 32;
 
-/// Measures both, each with its own broker.
+/// Measures both ways of using partitions, each with its own broker.
 pub struct ProducersCase<'a> {
     world: &'a World,
     own: ManyProducers,

@@ -15,11 +15,11 @@ use crate::limits::echo::{E_SIZE, EchoClient};
 use crate::process::Server;
 use crate::wire::{Connection, Pipeline};
 
-/// Records with one at a time in flight, on two and on three of three nodes. All nodes share a core and a
-/// disk, like the servers of the reference.
+/// Measures single records, with one in flight, on two and on three of three nodes. All nodes share a core
+/// and a disk, like the servers of the reference.
 pub struct ReplicasCase<'a> {
     world: &'a World,
-    /// With one follower, and with two.
+    /// The references: an echo server with one follower, and one with two.
     chains: [EchoClient; 2],
     producers: [Pipeline; 2],
     _servers: Vec<Server>,
@@ -40,7 +40,7 @@ impl<'a> ReplicasCase<'a> {
     }
 }
 
-/// Creates a topic with so many replicas, and connects to its leader.
+/// Creates a topic with this many replicas, and connects to its leader.
 pub fn producer(nodes: &[Server], name: &str, replicas: u32) -> Result<Pipeline, Failure> {
     let mut connection = Connection::open(nodes[0].address)?;
 
@@ -51,7 +51,7 @@ pub fn producer(nodes: &[Server], name: &str, replicas: u32) -> Result<Pipeline,
     let known = MetadataRequest { topics: Some(vec![name.to_owned()]) };
     let (_, metadata) = connection.ask::<_, MetadataReply>(Kind::Metadata, 0, &known)?;
     let leader = metadata.topics[0].partitions[0].leader;
-    // The leader accepts records when it has applied this.
+    // The leader accepts records only after it has applied the creation of the topic.
     sleep(Duration::from_millis(500));
     producer_of(nodes[leader as usize - 1].address, name, Ack::Disk)
 }

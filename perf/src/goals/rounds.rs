@@ -147,7 +147,7 @@ fn judge(row: &Row, pairs: &[Pair], noise: &[(Sample, Sample)]) -> Verdict {
     }
 }
 
-/// Compares A with A: the last one of each round with the first, by the first value of the reference.
+/// Measures the noise: compares the last A of each round with the first A, by their first values.
 fn noise_of(noise: &[(Sample, Sample)]) -> Vec<f64> {
     let first_value = |sample: &Sample| sample.values().first().map_or(f64::NAN, |(_, value)| *value);
     noise.iter().map(|(first, last)| first_value(last) / first_value(first)).collect()

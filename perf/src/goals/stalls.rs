@@ -15,7 +15,7 @@ use crate::process::Server;
 use crate::wire::Until;
 
 const SLOWEST: &str = "slowest ack, µs";
-/// Shorter than the time after which a node is fenced.
+/// How long the replica is stopped. It is shorter than the time after which a node is fenced.
 const STALL: Duration = Duration::from_millis(500);
 
 pub struct StallCase<'a> {
@@ -29,7 +29,8 @@ impl<'a> StallCase<'a> {
         Ok(StallCase { world, nodes: Server::cluster(&world.fresh_folder(), world.wait)?, topics: 0 })
     }
 
-    /// Each sample has a new topic, because a follower stays out for longer after each stall.
+    /// Each sample has a new topic, because a follower stays out of the in-sync set for longer after each
+    /// stall.
     fn slowest(&mut self, stalls: bool) -> Result<Sample, Failure> {
         self.topics += 1;
         let topic = format!("stalled-{}", self.topics);

@@ -1,7 +1,7 @@
 //! Measures two producers that take turns of a few milliseconds.
 //!
 //! The speed of a shared machine changes from one second to the next, by more than two protocols differ. Both
-//! sides of a short turn have the same machine.
+//! sides of a short turn see the machine at the same speed.
 
 use std::time::{Duration, Instant};
 

@@ -77,7 +77,7 @@ pub struct Broker {
 pub struct World {
     folder: PathBuf,
     next_folder: Cell<u32>,
-    /// The file for D.
+    /// The file for measuring D, the time of a synced direct write.
     pub disk: DiskProbe,
     /// How the servers under measurement wait.
     pub wait: Wait,
@@ -99,7 +99,7 @@ impl World {
         Server::broker(&self.fresh_folder(), self.wait)
     }
 
-    /// Removes the data directorys of ended brokers. In total, a run writes tens of gigabytes.
+    /// Removes the data directories of ended brokers. In total, a run writes tens of gigabytes.
     pub fn clear(&self) -> Result<(), Failure> {
         for entry in std::fs::read_dir(&self.folder)? {
             let entry = entry?;

@@ -1,5 +1,5 @@
-//! A replicated write made of bare rings: a server that writes each request to its disk, while other servers
-//! do the same, and replies when all have.
+//! A replicated write with bare `io_uring`: a server writes each request to its disk while other servers do
+//! the same, and replies when all have written it.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -37,7 +37,7 @@ pub fn start_chain(folder: &Path, followers: usize, wait: Wait) -> Result<Vec<Se
     Ok(servers)
 }
 
-/// The main function of such a server's process. It runs until it is killed.
+/// The main function of the process of a server in a chain. It runs until it is killed.
 pub fn serve(file: PathBuf, followers: Vec<SocketAddr>, wait: Wait) -> Result<(), Failure> {
     let core = CoreConfig { wait: wait.policy(), ..server_core("chain") };
     ringlog_reactor::run(core, async move {
@@ -81,7 +81,7 @@ async fn answer(
     Ok(())
 }
 
-/// Receives so many bytes. False if the connection has ended. There is only one message at a time.
+/// Receives this many bytes. False if the connection has ended. There is only one message at a time.
 async fn receive(stream: &TcpStream, mut bytes: usize) -> std::io::Result<bool> {
     while bytes > 0 {
         let Some(received) = stream.recv().await? else { return Ok(false) };

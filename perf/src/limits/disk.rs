@@ -1,4 +1,5 @@
-//! Measures D and S: direct writes to blocks that were written before, like those of a journal.
+//! Measures the limits D (synced writes) and S (sequential writes). Both are direct writes to blocks that
+//! were written before, like those of a journal.
 
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
@@ -62,7 +63,7 @@ impl DiskProbe {
         &self.path
     }
 
-    /// Copies so many bytes of the file into a new one, and syncs that. Returns bytes a second.
+    /// Copies this many bytes of the file into a new one, and syncs that. Returns bytes a second.
     pub fn copy(&self, bytes: usize) -> Result<f64, Failure> {
         let begun = Instant::now();
         let to = self.path.with_extension("copy");

@@ -1,4 +1,4 @@
-//! Measures D and S with fio.
+//! Measures the limits D (synced writes) and S (sequential writes) with fio.
 
 use std::path::Path;
 use std::process::Command;

@@ -76,7 +76,7 @@ impl Drop for Iperf {
     }
 }
 
-/// The same measurement with two blocking sockets.
+/// Measures N without iperf3, with two blocking sockets.
 pub fn own_throughput(direction: Direction, limit: Duration) -> Result<f64, Failure> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;

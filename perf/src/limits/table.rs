@@ -18,7 +18,7 @@ use crate::progress::progress;
 use crate::stats::Latencies;
 use crate::wait::Wait;
 
-/// How long an echo server spins. It must not fall asleep between two requests.
+/// How long an echo server spins. It must not sleep between two requests.
 const SPIN: Wait = Wait::Spin(Duration::from_millis(10));
 const D_BYTES: [usize; 5] = [4 << 10, 8 << 10, 16 << 10, 32 << 10, 64 << 10];
 const D_DEPTHS: [usize; 3] = [1, 2, 4];
@@ -75,7 +75,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     loopback(options)
 }
 
-/// Measures E and C.
+/// Measures E and C: the round trip of an echo, and its CPU time.
 fn echoes(options: &Options) -> Result<(), Failure> {
     for (wait, how) in [(Wait::Block, "blocking"), (SPIN, "spinning")] {
         progress(&format!("E, {how}"));
@@ -98,7 +98,7 @@ fn echoes(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Measures D and S.
+/// Measures D and S: synced writes, and sequential writes.
 fn disk(options: &Options, folder: &Path) -> Result<(), Failure> {
     let probe = DiskProbe::make(&folder.join("probe"))?;
     let mut has_fio = true;
@@ -142,7 +142,7 @@ fn disk(options: &Options, folder: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Measures N.
+/// Measures N: the throughput over loopback.
 fn loopback(options: &Options) -> Result<(), Failure> {
     let iperf = match Iperf::start() {
         Ok(iperf) => Some(iperf),

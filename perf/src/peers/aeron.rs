@@ -41,8 +41,8 @@ struct Printed {
 }
 
 impl Aeron {
-    /// Whether it runs this case. All streams of a machine share a media driver, so 32 streams count as one
-    /// client.
+    /// Whether Aeron runs this case. All streams of a machine share a media driver, so 32 streams count as
+    /// one client.
     pub fn has(&self, case: Case) -> bool {
         match case {
             Case::One | Case::Shared => true,
@@ -91,7 +91,7 @@ impl Aeron {
 mod tests {
     use super::*;
 
-    /// From a run of `aeron.java`.
+    /// Real output, from a run of `aeron.java`.
     const OUTPUT: &str = concat!(
         "a warning\n",
         r#"{"version":"1.51.0","per_second":50.6,"client_cpu":0.73,"#,

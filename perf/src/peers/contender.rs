@@ -112,7 +112,8 @@ impl Contender {
         self.name
     }
 
-    /// Whether it runs this case. Those that the load generator does not drive have only some cases.
+    /// Whether the contender runs this case. Contenders that the load generator does not drive have only some
+    /// cases.
     pub fn has(&self, case: Case) -> bool {
         match &self.client {
             Client::Polled(_) => case == Case::One,

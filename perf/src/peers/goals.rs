@@ -16,8 +16,8 @@ enum Figure {
     P99,
 }
 
-/// A contender, the ones with whose best it is compared, and the limit of the ratio. A ratio without a limit
-/// is only printed.
+/// A contender, the other contenders (it is compared with the best of them), and the limit of the ratio. A
+/// ratio without a limit is only printed.
 type Row = (&'static str, &'static [&'static str], Option<f64>);
 
 const GOALS: [(Class, Case, Figure, &[Row]); 5] = [

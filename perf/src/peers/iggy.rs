@@ -199,7 +199,7 @@ impl Sender {
     }
 
     /// Sends a record, together with the next ones for the same partition. Returns the first record for
-    /// another one.
+    /// another partition.
     async fn send_with(&self, first: Job) -> Option<Job> {
         let partition = first.partition;
         let (mut messages, mut waiting) = (vec![first.message], vec![first.done]);
@@ -228,7 +228,7 @@ impl Sender {
     }
 }
 
-/// Gives records to its sender.
+/// Passes records to the task that sends them.
 pub struct IggyPublisher {
     queue: flume::Sender<Job>,
     partitions: Vec<u32>,

@@ -80,8 +80,8 @@ impl Target for Kafka {
 pub struct KafkaConnection {
     kafka: Kafka,
     client: BaseConsumer,
-    /// Keeps the producers until the run is over. Dropping one blocks the thread for up to 100 ms, which
-    /// would delay the last acks of the others, and lower the measured rate.
+    /// Keeps the producers until the run is over. Dropping a producer blocks the thread for up to 100 ms,
+    /// which would delay the last acks of the others, and lower the measured rate.
     producers: RefCell<Vec<FutureProducer>>,
 }
 
@@ -98,7 +98,7 @@ impl KafkaConnection {
         }
     }
 
-    /// The offsets of a partition. The metadata may name its leader before that broker knows it.
+    /// The offsets of a partition. The metadata may name its leader before that broker knows that it leads.
     async fn extent(&self, topic: &str, partition: i32) -> Result<Extent, TargetError> {
         let give_up_ns = now_ns() + TIMEOUT.as_nanos() as u64;
         loop {

@@ -21,7 +21,7 @@ pub struct Measured {
     /// The median latency, from when a record was due (in a closed loop: begun) to its ack. With a
     /// subscriber, it ends when the subscriber has the record.
     pub p50_us: f64,
-    /// The 99th percentile of that.
+    /// The 99th percentile of the same latency.
     pub p99_us: f64,
     /// The lateness of the generator itself.
     pub lateness_p99_us: Option<f64>,

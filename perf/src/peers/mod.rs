@@ -3,8 +3,8 @@
 //! all clients on the second.
 //!
 //! Only results of the same ack class are compared. `scripts/benchmarks/` starts the other brokers, or the
-//! user does, and gives their addresses. Ringlog is started here, with a new folder. Aeron Archive is started
-//! for each run, and has a client of its own.
+//! user does, and gives their addresses. Ringlog is started here, with a new data directory. Aeron Archive is
+//! started for each run, and has a client of its own.
 
 mod aeron;
 mod case;
@@ -43,7 +43,7 @@ use results::Results;
 use setup::Setup;
 use table::Table;
 
-/// Kafka runs for so long before it is measured, because its JVM compiles the code that it uses.
+/// Kafka runs for this long before it is measured, because its JVM compiles the code that it uses.
 const JVM_WARM_UP_SECONDS: u64 = 30;
 
 #[derive(Args, Debug)]
@@ -215,7 +215,7 @@ async fn measure(
     Ok(all)
 }
 
-/// A single broker, or as many replicas as the cluster has brokers.
+/// Parses `--replicas`: 1 for a single broker, or as many replicas as the cluster has brokers.
 fn parse_replicas(text: &str) -> Result<u32, String> {
     match text {
         "1" => Ok(1),

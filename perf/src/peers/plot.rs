@@ -21,7 +21,7 @@ pub struct Plot {
     pub notes: Vec<String>,
     pub x_title: &'static str,
     pub y_title: &'static str,
-    /// Places and their labels. The axis goes from the smallest to the largest.
+    /// The ticks of the x axis, with their labels. The axis goes from the smallest to the largest.
     pub x_ticks: Vec<(f64, String)>,
     pub series: Vec<Series>,
 }
@@ -106,7 +106,7 @@ impl Plot {
 }
 
 impl Series {
-    /// Its line, its points, and its row of the legend.
+    /// The SVG of the series: its line, its points, and its row of the legend.
     fn svg(&self, x: &Axis, y: &Axis, colour: &str, legend_y: f64) -> String {
         let dashes = if self.is_dashed { "6 4" } else { "none" };
         let stroke = format!("stroke='{colour}' stroke-width='2'");

@@ -15,7 +15,8 @@ use crate::cpus::seconds_of_process;
 use crate::failure::Failure;
 use crate::wait::Wait;
 
-/// The broker never sleeps during a run, and leaves the CPU to the other brokers after it.
+/// The broker's wait policy: it never sleeps during a run, and leaves the CPU to the other brokers
+/// afterwards.
 pub const WAIT: Wait = Wait::Spin(Duration::from_millis(10));
 const VALUE: Bytes = Bytes::from_static(&[7; RECORD_BYTES]);
 
@@ -41,7 +42,7 @@ pub fn measure(setup: &Setup, plan: &Plan) -> Result<Measured, Failure> {
     Measured::new(&latencies, latencies.len() as f64 / seconds, client_cpu, driven)
 }
 
-/// Returns the latencies in nanoseconds.
+/// Sends one record at a time for `duration`. Returns the latencies in nanoseconds.
 fn send_for(client: &Client, producer: &Producer, duration: Duration) -> Result<Histogram<u64>, Failure> {
     let mut latencies = Histogram::new(3)?;
     let end = Instant::now() + duration;

@@ -6,9 +6,9 @@ use ringlog_protocol::Ack;
 /// The settings that all clients have in common.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Its address. The addresses of a cluster have commas in between.
+    /// The broker's address. For a cluster, the addresses are separated by commas.
     pub address: String,
-    /// On how many brokers each partition is.
+    /// The number of replicas of each partition.
     #[cfg_attr(not(feature = "kafka"), expect(dead_code))]
     pub replicas: u32,
     /// What an ack must mean.

@@ -58,7 +58,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     let folder = tempfile::tempdir_in(&options.dir)?;
     print_line!("{}", Machine::describe(folder.path())?.line());
     let broker = Server::for_kafka(&folder.path().join("data"), Wait::Block)?;
-    // The threads of the clients inherit this.
+    // The threads of the clients inherit this CPU affinity.
     let mut one = CpuSet::new();
     one.set(CLIENT_CPU);
     sched_setaffinity(None, &one)?;

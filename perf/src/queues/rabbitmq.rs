@@ -1,5 +1,5 @@
 //! Workers of a quorum queue of RabbitMQ, with the client `lapin`. AMQP confirms no acknowledgement, but the
-//! broker delivers a worker's next job only after it has stored it.
+//! broker delivers a worker's next job only after it has stored the acknowledgement.
 
 use std::net::SocketAddr;
 

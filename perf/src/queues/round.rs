@@ -13,7 +13,8 @@ const WORKERS: usize = 32;
 /// The value of each job.
 pub const VALUE: &[u8] = &[7; RECORD_BYTES];
 
-/// The time of the first and the last tenth of the jobs does not count: workers begin and end there.
+/// One round of one broker. The first and the last tenth of the jobs are not timed, because the workers start
+/// and stop during them.
 pub struct Round {
     /// The name of the queue.
     pub name: String,

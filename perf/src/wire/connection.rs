@@ -56,7 +56,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Logs in with PLAIN.
+    /// Authenticates with SASL PLAIN.
     pub fn log_in(&mut self, user: &str, password: &str) -> Result<(), Failure> {
         self.ask::<_, Authenticated>(Kind::Authenticate, 0, &plain(user, password)).map(drop)
     }

@@ -84,7 +84,8 @@ pub fn each_ack(received: &[u8], mut each: impl FnMut(u32)) -> Result<usize, Fai
     Ok(used)
 }
 
-/// Does the same with data that arrives in pieces. An incomplete frame is kept until the next piece arrives.
+/// Reads acknowledgements from data that arrives in pieces. An incomplete frame is kept until the next piece
+/// arrives.
 #[derive(Default)]
 pub struct AckReader {
     rest: Vec<u8>,

@@ -26,7 +26,7 @@ pub(super) fn topic_name(topic: &str) -> TopicName {
     TopicName(text(topic))
 }
 
-/// A request to append this batch, and to acknowledge it at the level of the topic.
+/// A request to append this batch, and to acknowledge it at the ack level of the topic.
 pub(super) fn produce(topic: &str, partition: u32, batch: Bytes) -> Bytes {
     let data = PartitionProduceData::default().with_index(partition as i32).with_records(Some(batch));
     let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![data]);
@@ -41,7 +41,7 @@ pub(super) fn produce(topic: &str, partition: u32, batch: Bytes) -> Bytes {
 /// protocol does, so that the time of a decoder is in neither figure.
 pub(super) fn take_acks(replies: &mut Replies, mut each: impl FnMut()) -> Result<(), Failure> {
     while let Some(reply) = replies.next_frame() {
-        // The header, one topic with a short name, and one partition.
+        // The error comes after the header, one topic with a short name, and the partition's number.
         let error = reply.get(6).and_then(|name| reply.get(11 + usize::from(*name)..)?.first_chunk());
         match i16::from_be_bytes(*error.ok_or("a reply without a partition")?) {
             0 => each(),
@@ -92,7 +92,7 @@ impl KafkaPipeline {
             }
             if sending > 0 {
                 started.extend(std::iter::repeat_n(Instant::now(), sending));
-                // One write for all, as in the loop with our own protocol.
+                // One write for all requests, as in the loop with our own protocol.
                 let requests = vec![std::io::IoSlice::new(&self.request); sending];
                 write_all(&mut self.stream, requests)?;
                 sent += sending;

@@ -18,7 +18,7 @@ use super::SILENCE;
 use super::kafka::{produce, take_acks, topic_name};
 use crate::failure::Failure;
 
-/// The last version with names of topics, and the last one without tagged fields.
+/// The version of `Fetch`: the last one without tagged fields. It names topics by name, and not by id.
 const FETCH: i16 = 11;
 /// The defaults of Kafka's consumers.
 const FETCH_WAIT_MS: i32 = 500;
@@ -117,7 +117,7 @@ impl KafkaConnection {
         let topic = FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![partition]);
         let fetch = FetchRequest::default().with_max_wait_ms(FETCH_WAIT_MS).with_min_bytes(least);
         self.stream.send(vec![request(FETCH, 0, &fetch.with_topics(vec![topic]))]).await?;
-        // The kernel writes the reply into its memory, so that the client copies no more than it must.
+        // The kernel writes the reply directly into its buffer, so that the client copies little.
         let head = timeout(SILENCE, self.stream.recv_into(BytesMut::with_capacity(8), 8)).await??;
         let length =
             i32::from_be_bytes(*head.first_chunk().ok_or("the broker closed the connection")?) as usize - 4;

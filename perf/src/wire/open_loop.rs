@@ -36,9 +36,9 @@ pub struct OpenLoop {
 }
 
 pub struct Done {
-    /// From when a batch was due to its acknowledgement.
+    /// The time from when a batch was due to its acknowledgement.
     pub latencies: Latencies,
-    /// From when a batch was due until the generator noticed that.
+    /// The time from when a batch was due until the generator noticed that.
     pub lateness: Latencies,
     /// Acknowledged batches per second.
     pub per_second: f64,

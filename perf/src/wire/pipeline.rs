@@ -24,7 +24,7 @@ pub enum Until {
 }
 
 pub struct Done {
-    /// From before the write to the acknowledgement.
+    /// The time from before the write to the acknowledgement.
     pub latencies: Latencies,
     /// Acknowledged batches per second.
     pub per_second: f64,

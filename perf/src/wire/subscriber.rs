@@ -42,8 +42,8 @@ impl Subscriber {
         Ok(())
     }
 
-    /// Reads whole frames until they contain at least this many bytes of batches. Returns how many there
-    /// were.
+    /// Reads whole frames until they contain at least this many bytes of batches. Returns the number of those
+    /// bytes.
     pub fn receive(&mut self, bytes: usize) -> Result<usize, Failure> {
         let mut received = 0;
         while received < bytes || !self.frames.is_between() {
@@ -53,14 +53,14 @@ impl Subscriber {
     }
 }
 
-/// The present position in the stream of frames.
+/// The current position in the stream of frames.
 #[derive(Default)]
 struct FrameWalk {
     /// The received part of the next header.
     header: Vec<u8>,
-    /// The remaining bytes of the present frame's body.
+    /// The remaining bytes of the current frame's body.
     body: usize,
-    /// The remaining bytes of its payload.
+    /// The remaining bytes of the current frame's payload.
     payload: usize,
 }
 

@@ -16,8 +16,8 @@ use crate::failure::Failure;
 pub struct TlsClient(Arc<ClientConfig>);
 
 impl TlsClient {
-    /// `authority` has signed the broker's certificate, and `own` is a certificate with its key. Both are
-    /// PEM.
+    /// `authority` is the CA that has signed the broker's certificate, and `own` is a certificate with its
+    /// key. Both are PEM.
     pub fn new(authority: &str, own: Option<&str>) -> Result<TlsClient, Failure> {
         let mut trusted = RootCertStore::empty();
         trusted.add(CertificateDer::from_pem_slice(authority.as_bytes())?)?;
