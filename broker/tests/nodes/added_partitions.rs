@@ -6,7 +6,7 @@ use ringlog_client::{Position, Record};
 
 use super::*;
 
-/// Longer than clients need to notice a change.
+/// A time that is longer than clients need to notice a change.
 const NOTICED_WITHIN: Duration = Duration::from_secs(12);
 
 #[test]

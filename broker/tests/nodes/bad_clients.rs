@@ -103,7 +103,7 @@ fn who_stops_in_the_middle_of_a_large_batch_takes_nobodys_memory_for_long() {
         Simulation::new(3).run(async {
             let (node, mut honest, handle) = start_and_open(1).await;
             let mut halves = Vec::new();
-            // Together they take all memory for reassembly.
+            // Together these clients take all memory for reassembly.
             for _ in 0..20 {
                 let client = node.connect().await;
                 let frame = produce_frame(1, handle, Ack::Disk, &large_batch(1, 8_000_000));

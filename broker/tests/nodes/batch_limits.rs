@@ -52,8 +52,9 @@ fn only_the_record_that_is_over_a_lowered_limit_fails() {
     });
 }
 
-/// Connections break while batches are in flight. The limit falls before that, or during a break that begins
-/// after this time. Returns the number of unknown outcomes, and of batches that were split in doubt.
+/// Connections break while batches are in flight. The topic's batch limit is lowered before that, or during a
+/// break that begins after `lowered_after`. Returns the number of unknown outcomes, and of batches that were
+/// split while their outcome was unknown.
 fn unknown_outcomes(seed: u64, lowered_after: Option<Duration>) -> (usize, u64) {
     let simulation = Simulation::new(seed);
     let unknown = simulation.run(async {
@@ -67,7 +68,7 @@ fn unknown_outcomes(seed: u64, lowered_after: Option<Duration>) -> (usize, u64) 
             Vec::from_iter(sent.iter().map(|value| producer.try_send(Record::new(value.clone())).unwrap()));
         sleep(lowered_after.unwrap_or(Duration::from_micros(seed * 5))).await;
         simulation.reset_connections();
-        // A new client connects at once, while the producer's pauses.
+        // A new client connects at once, while the producer's client waits before it reconnects.
         set_limit(&node.client().await, 8_000).await;
         producer.flush().await;
         let stored = values(&client).await;

@@ -12,15 +12,15 @@ use super::*;
 
 /// Where a future is dropped.
 struct Cut {
-    /// It has returned `Pending` so often.
+    /// The future is dropped after it has returned `Pending` this many times.
     awaits: u32,
-    /// It is dropped only when it is woken again, so what it waits for has happened.
+    /// Whether the future is dropped only after it is woken again, when the awaited event has happened.
     is_woken: bool,
     was_dropped: Cell<bool>,
 }
 
 impl Cut {
-    /// `None`: the future was dropped.
+    /// Runs the future up to this point. Returns `None` if it was dropped before it completed.
     async fn run<F: Future>(&self, future: F) -> Option<F::Output> {
         let (mut future, mut left) = (pin!(future), self.awaits);
         let output = poll_fn(|context| {

@@ -97,8 +97,8 @@ fn is_outlived(trouble: Trouble, disk: SimDisk) -> bool {
     life(2).run(killed_behind_the_failure(&disk, trouble.turns));
     let came = !disk.has_sync_to_fail();
     disk.fail_sync_after(u64::MAX, EIO);
-    // The page cache is still that of the run before. The next run shows whether its journal is still there,
-    // and the one after it whether its segments are.
+    // The page cache remains from the run before. The next run shows whether its journal is still there, and
+    // the one after it whether its segments are.
     life(3).run(promise());
     let after_one = disk.copy();
     life(4).run(promise());
@@ -112,8 +112,8 @@ fn is_outlived(trouble: Trouble, disk: SimDisk) -> bool {
 fn fail_each_sync(disk: &SimDisk, has_topic: bool) {
     let mut sync = 0;
     while is_outlived(Trouble { sync, turns: 1000 }, disk.copy()) {
-        // Sync 0 is that of the data folder itself. An operator may have created that folder, so it is not
-        // created again, and a kill at this point can lose it.
+        // Sync 0 is the sync of the data directory itself. An operator may have created that directory, so it
+        // is not created again, and a kill at this point can lose it.
         if sync > 0 || has_topic {
             is_outlived(Trouble { sync, turns: 8 * (sync % 2) }, disk.copy());
         }

@@ -210,7 +210,7 @@ fn a_folder_on_a_full_disk_says_what_a_start_needs_and_a_topic_of_it_can_be_dele
     let simulation = Simulation::new(13);
     simulation.run(fill_and_be_killed(simulation.disk(), config()));
     let again = Simulation::with_disk(14, simulation.disk());
-    // A corrupt journal cannot go on.
+    // A corrupt journal cannot be continued.
     let journal = again.disk().files().into_iter().find(|(path, _)| path.ends_with("journal-0"));
     let without_header = journal.unwrap().0.with_file_name("journal-1");
     again.run(async {

@@ -17,7 +17,7 @@ fn stamped(epoch: i16, sequence: i64, value: &[u8]) -> Bytes {
     builder.finish_plain()
 }
 
-/// The batch of that number. Every third goes past the journal.
+/// The batch with this number. Every third batch is large, and is written directly to its segment.
 fn numbered(number: i64) -> Bytes {
     stamped(0, number * RECORDS, &vec![b'x'; if number % 3 == 2 { 200 << 10 } else { 100 }])
 }
@@ -86,7 +86,7 @@ fn a_gap_an_unknown_producer_and_an_earlier_epoch_are_refused() {
         assert_eq!(refused(0, 4).await, Some(ErrorCode::FencedProducer));
         assert_eq!(refused(1, -1).await, Some(ErrorCode::InvalidBatch));
 
-        // A header that was damaged on the way looks like that of the first batch.
+        // A header that was corrupted in transit looks like the header of the first batch.
         let mut damaged = stamped(1, 2, b"y").to_vec();
         damaged[53..57].fill(0);
         assert_eq!(refusal_of(&mut client, handle, damaged.into()).await, ErrorCode::CorruptBatch);

@@ -15,7 +15,7 @@ fn clients_of_no_protocol_write_to_the_log_of_a_coordinator() {
     Simulation::new(1).run(async {
         let node = start_node(2).await;
         let mut client = node.connect().await;
-        // The first question about a group creates the topic.
+        // The first request about a group creates the topic.
         let group = GroupRequest { group: "g".into(), action: GroupAction::Describe };
         assert!(client.try_ask::<_, GroupReply>(Kind::Group, 0, &group).await.is_err());
         for partition in 0..2 {
@@ -46,7 +46,7 @@ fn a_group_whose_name_does_not_fit_into_the_log_is_refused() {
         let node = SimNode::start(1).await;
         let mut client = node.connect().await;
         create_topic(&mut client, 1).await;
-        // The second commit to a coordinator could be taken in place.
+        // The second commit to a coordinator could be served in place.
         for (bytes, fits) in [(32_767, true), (32_767, true), (32_768, false), (32_768, false)] {
             let offsets = vec![GroupOffset { topic: "orders".into(), partition: 0, offset: 1 }];
             let action = GroupAction::Commit { member: String::new(), epoch: -1, offsets };

@@ -64,7 +64,7 @@ fn config() -> BrokerConfig {
     }
 }
 
-/// Changes a simulation before its run, for example by planting a bug.
+/// Changes a simulation before its run, for example by switching a mutant on.
 type Prepare<'a> = &'a dyn Fn(&Simulation);
 type Boxed<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
 
@@ -84,7 +84,7 @@ fn fails(test: &dyn Fn()) -> bool {
     std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| ringlog_depth::in_full(test))).is_err()
 }
 
-/// The test must fail with a mutant. Its argument plants that bug in a simulation.
+/// The test must fail with a mutant. The test's argument switches the mutant on in a simulation.
 #[cfg(feature = "mutants")]
 fn assert_found(mutant: &'static str, test: impl Fn(Prepare<'_>)) {
     assert!(fails(&|| test(&|simulation| simulation.set_mutant(Some(mutant)))), "{mutant} was not found");
@@ -130,7 +130,7 @@ impl SimNode {
         (client, handle)
     }
 
-    /// Creates the topic `orders` on a new connection. Returns that, and its handle of partition 0.
+    /// Creates the topic `orders` on a new connection. Returns the connection, and its handle of partition 0.
     async fn create_and_open(&self, partitions: u32) -> (WireClient, u32) {
         let mut client = self.connect().await;
         create_topic(&mut client, partitions).await;
@@ -311,7 +311,7 @@ fn slow_down(disk: &SimDisk, stall_for: Duration) {
     disk.set_faults(DiskFaults { stall: 1, stall_for, ..DiskFaults::default() });
 }
 
-/// Fails the sync of the folder, which is the next one after the node's file was replaced.
+/// Fails the sync of the directory, which is the next one after the node's file was replaced.
 async fn fail_the_sync_of_a_change(disk: SimDisk) {
     let is_new = |(path, _): &(PathBuf, u64)| path.ends_with("metadata.tmp");
     for there in [true, false] {

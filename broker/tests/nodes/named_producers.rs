@@ -1,4 +1,4 @@
-//! Producers with a name go on after crashes, and learn what came of their records.
+//! Named producers resume after crashes, and learn the outcomes of their records.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -24,12 +24,12 @@ async fn read(client: &Client) -> BTreeMap<(u32, i64), u32> {
 struct Sent {
     /// The records of this life, with their tickets.
     tickets: Vec<(u32, Ticket)>,
-    /// Those of earlier lives, with the answers.
+    /// The tickets of earlier lives, with the outcomes of their records.
     resolved: Vec<(Ticket, Fate)>,
     lives: usize,
 }
 
-/// Writes numbers forever. After a crash, it goes on where each partition ended.
+/// Writes numbers forever. After a crash, it resumes where each partition ended.
 async fn import_for_ever(cores: usize, sent: Rc<RefCell<Sent>>) {
     let node = SimNode::start(cores).await;
     if ends_of(node.address).await.is_none() {

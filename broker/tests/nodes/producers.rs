@@ -65,8 +65,8 @@ impl io::Write for Log {
     }
 }
 
-/// Runs a test in a process of its own: for variables, and for the log, whose filters all threads share.
-/// True in that process.
+/// Runs a test in a process of its own: for environment variables, and for the log, whose filters all threads
+/// share. True in that process.
 pub(super) fn is_alone(variables: &[(&str, String)]) -> bool {
     const ALONE: &str = "RINGLOG_TEST_ALONE";
     if std::env::var_os(ALONE).is_some() {
@@ -109,7 +109,7 @@ fn a_checked_flush_reports_each_failure_once() {
         assert_eq!(producer.flush_checked().await, Ok(()));
         producer.send(bad()).await.unwrap();
         producer.flush().await;
-        // This error was reported, so it does not stand for the second one.
+        // This error was already reported, so awaiting it does not hide the second one.
         kept.await.unwrap_err();
         assert_eq!(producer.flush_checked().await.unwrap_err().failed, 1);
         assert_eq!(producer.close(SECOND).await, Ok(()));

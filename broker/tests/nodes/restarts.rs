@@ -97,7 +97,8 @@ fn a_first_start_that_ends_anywhere_can_be_done_again() {
     }
 }
 
-/// A bug found by the simulator: a killed start had created the folder, and the next start did not sync it.
+/// A bug found by the simulator: a killed start had created the directory, and the next start did not sync
+/// it.
 #[test]
 fn a_folder_that_a_killed_start_has_made_is_durable_once_something_in_it_is_acknowledged() {
     for seed in 0..60 {
@@ -132,7 +133,7 @@ fn a_start_removes_the_old_journals_that_a_killed_one_has_left() {
     }
 }
 
-/// Damages a journal between two runs. `prepare` is called before each run.
+/// Corrupts a journal between two runs. `prepare` is called before each run.
 fn damage_a_journal(prepare: Prepare<'_>) {
     let simulation = Simulation::new(41);
     prepare(&simulation);
@@ -187,7 +188,7 @@ fn old_metadata_is_refused_if_both_copies_are_and_the_newest_one_starts() {
     let checked =
         life(27).run(async { ringlog_broker::check::check(&config().data_dir, &mut report).await.unwrap() });
     assert!(checked.report.findings.iter().any(|finding| finding.what.contains("old copy")));
-    // One undamaged copy is enough.
+    // One intact copy is enough.
     put_back("/data/metadata.copy", &newest);
     assert_eq!(life(29).run(log_ends(2)), Some([2, 2]));
 }

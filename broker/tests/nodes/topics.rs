@@ -88,7 +88,7 @@ async fn create_named(client: &mut WireClient, name: &str) -> u64 {
 }
 
 /// The creation of a topic fails, and then a topic with the same name is created. After a power failure the
-/// folder of the first one may be there again.
+/// directory of the first topic may reappear.
 fn fail_a_creation(seed: u64) {
     let simulation = Simulation::new(seed);
     let disk = simulation.disk();

@@ -141,14 +141,14 @@ fn a_transaction_that_is_misused_says_so() {
         let refused = transaction.commit_offsets(&mut member).await;
         assert_eq!(refused, Err(TransactionError::CommitsItself));
 
-        // Nothing has come of all this, and the commit of nothing succeeds.
+        // None of this had an effect, and an empty commit succeeds.
         let mut idle = client.consumer_group("idle").topics([TO]).manual_commits().build().await.unwrap();
         transaction.commit_offsets(&mut idle).await.unwrap();
         transaction.send(TO, Record::new("x").partition(99)).await.unwrap_err();
         transaction.commit().await.unwrap();
         idle.close().await.unwrap();
 
-        // A record that fails gives up the others.
+        // A failed record makes the other records of its transaction fail.
         transaction.send(TO, Record::new("good").partition(0)).await.unwrap();
         let bad = Record::new("bad").partition(1).offset(7);
         let failed = transaction.send(TO, bad).await.unwrap().await;
@@ -190,7 +190,7 @@ fn a_transaction_does_not_commit_what_other_members_read_again() {
         assert_eq!(again.offset, 0);
         assert_eq!(transaction.commit_offsets(&mut first).await, Err(TransactionError::PartitionsLost));
         transaction.abort().await.unwrap();
-        // It goes on with the partitions that it still has.
+        // The first member continues with the partitions that it still has.
         assert_eq!(first.next().await.unwrap().offset, 0);
         transaction.commit_offsets(&mut first).await.unwrap();
         transaction.commit().await.unwrap();
@@ -226,7 +226,7 @@ fn a_transaction_whose_producer_is_gone_ends_after_a_restart() {
 /// How many records were written to be copied.
 type Written = Rc<RefCell<u32>>;
 
-/// Copies records forever, one transaction after the other, with some that are given up.
+/// Copies records forever, one transaction after the other, with some that are aborted.
 async fn copy_for_ever(cores: usize, written: Written) {
     let (_node, client) = start(cores, &[FROM, TO]).await;
     check(&client).await;

@@ -47,7 +47,7 @@ impl WireClient {
         WireClient::introduce(address, Hello::new("test", shard)).await.expect("the broker takes us in")
     }
 
-    /// `None` if no broker answers.
+    /// Connects to a broker. `None` if no broker answers.
     pub async fn try_connect(address: SocketAddr) -> Option<WireClient> {
         let stream = TcpStream::connect(address).await.ok()?;
         WireClient::introduce_on(stream, Hello::new("test", None)).await.ok()

@@ -27,7 +27,7 @@ produce = "10MiB"
 "#;
 const DELETE_ALL: &str = "--yes --delete topics,acls,quotas";
 
-/// A broker with logins. All its users have the same password.
+/// A broker that requires authentication. All its users have the same password.
 struct Secured {
     broker: Broker,
     password: String,

@@ -1,7 +1,8 @@
 //! A bank on three brokers that are killed again and again: tellers read orders, and write both sides of each
 //! transfer in one transaction, together with the offsets of the orders.
 //!
-//! Each order must have an effect once, whatever ends. `RINGLOG_BANK_KILLS` sets how many brokers are killed.
+//! Each order must have an effect once, whichever process is killed. `RINGLOG_BANK_KILLS` sets how many
+//! brokers are killed.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -15,7 +16,7 @@ use ringlog_reactor::{CoreConfig, random_u64, timeout};
 use super::cluster::Cluster;
 use super::helpers::{Running, folder_on_disk, patiently, run, run_with_input};
 
-/// A teller takes so many orders into one transaction at most.
+/// A teller takes at most this many orders into one transaction.
 const AT_ONCE: u64 = 20;
 const ORDERS_PER_KILL: usize = 1_000;
 const TELLERS: u32 = 3;
@@ -33,7 +34,7 @@ fn run_teller(brokers: &[String], number: u32, is_closed: &AtomicBool) {
                 }
                 orders.rewind();
             }
-            // If a member ends without this, the others get its partitions after 45 seconds.
+            // If a member ends without `close`, the others get its partitions after 45 seconds.
             let _ = orders.close().await;
         }
     };

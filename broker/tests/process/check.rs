@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use super::helpers::{Broker, Ran, folder, many_lines, ringlog, run};
 
-/// Checks a folder, and that every file in it stays unchanged.
+/// Runs `ringlog check` on a data directory, and asserts that every file in it stays unchanged.
 pub fn check(data: &Path, flags: &[&str]) -> Ran {
     let before = files(data);
     let ran = run(ringlog().args(["check", "--data"]).arg(data).args(flags));
@@ -32,7 +32,7 @@ pub fn files(dir: &Path) -> BTreeMap<PathBuf, (Vec<u8>, SystemTime)> {
     found
 }
 
-/// Fills a data folder with several thousand records in three partitions.
+/// Fills a data directory with several thousand records in three partitions.
 fn filled(data: &Path) -> Broker {
     let broker = Broker::start(data);
     broker.create_topic("orders", 3);

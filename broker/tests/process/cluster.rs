@@ -21,11 +21,11 @@ pub struct Cluster {
     pub nodes: Vec<String>,
     /// Where the brokers listen for clients.
     pub clients: Vec<String>,
-    /// Their admin ports.
+    /// The admin ports of the brokers.
     pub admins: Vec<String>,
-    /// The running ones. A broker is killed when it is dropped.
+    /// The running brokers. A broker is killed when it is dropped.
     pub brokers: Vec<Option<Running>>,
-    /// The file with the password of `admin`, if the cluster has logins.
+    /// The file with the password of `admin`, if the cluster requires authentication.
     password: Option<String>,
     /// Further flags of all brokers.
     flags: &'static [&'static str],
@@ -44,7 +44,7 @@ impl Cluster {
         Cluster::start_in(folder(), file, flags)
     }
 
-    /// The data folders are `1`, `2` and `3` in `data`.
+    /// The data directories are `1`, `2` and `3` in `data`.
     pub fn start_in(data: TempDir, file: Option<&str>, flags: &'static [&'static str]) -> Cluster {
         let password = file.map(str::to_owned);
         let mut addresses = free_addresses(9);
@@ -219,7 +219,7 @@ fn the_health_check_names_the_lost_disks_of_a_majority() {
     assert!(said.is_some_and(|said| said.contains("node 2 runs, and the disk with its vote is lost")));
 }
 
-/// An administrator restores the data folder from a backup.
+/// An administrator restores the data directory from a backup.
 #[test]
 fn a_node_with_an_old_copy_of_its_folder_ends_and_says_why() {
     let mut cluster = Cluster::start();
@@ -295,7 +295,7 @@ fn nodes_with_different_lists_say_so() {
     let one = Running::spawn(&mut serve(&data.path().join("1"), "1", &nodes[..3].join(","), ANY));
     let other = [&nodes[0], &nodes[1], &nodes[3]].map(String::as_str).join(",");
     let two = Running::spawn(&mut serve(&data.path().join("2"), "2", &other, ANY));
-    // Both go on waiting, because either may be the wrong one.
+    // Both nodes keep waiting, because either may be the wrong one.
     thread::sleep(Duration::from_secs(2));
     for broker in [one, two] {
         broker.signal("TERM");

@@ -94,7 +94,7 @@ fn a_reader_that_starts_at_the_end_sees_only_what_comes_later() {
     broker.run_with_input(&["produce", "late"], "old\n");
     let mut reader = Running::spawn(&mut broker.ringlog(&["consume", "late", "--from", "end"]));
     let lines = reader.lines();
-    // There is no sign that it has subscribed, so records are sent until one of them arrives.
+    // There is no sign that the reader has subscribed, so records are sent until one of them arrives.
     let seen = (0..).find_map(|n: u32| {
         broker.run_with_input(&["produce", "late"], format!("new {n}\n"));
         lines.recv_timeout(Duration::from_millis(200)).ok()

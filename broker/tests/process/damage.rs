@@ -43,7 +43,7 @@ fn one_cycle(seed: u64) {
     }
     let is_named = |damaged: &&FileDamage| {
         let path = damaged.path.strip_prefix(data.path()).expect("it is below").to_str().expect("text");
-        // The other copy of the file is undamaged.
+        // The other copy of the file is intact.
         let is_spare = |finding: &Value| finding["outcome"].as_str().unwrap().starts_with("nothing is lost");
         let names = |finding: &Value| finding["weight"] != "harmless" && finding["file"] == path;
         found(&report, |finding| names(finding) && !is_spare(finding)) && is_kept(data.path(), damaged)
@@ -120,7 +120,7 @@ fn fill(data: &Path, random: &mut Random) -> Acked {
     acked
 }
 
-/// Adds each line at its `partition offset`.
+/// Adds each line to `acked`, at the `partition offset` of its answer.
 fn note(topic: &str, lines: &[String], answers: &str, acked: &mut Acked) {
     let mut places: Vec<(&str, usize, &String)> = Vec::new();
     for (line, answer) in lines.iter().zip(answers.lines()) {
@@ -136,7 +136,8 @@ fn note(topic: &str, lines: &[String], answers: &str, acked: &mut Acked) {
     }
 }
 
-/// Reads a partition as a user would, and skips only the damage in the report. Returns the number of records.
+/// Reads a partition as a user would, and skips only the corruption in the report. Returns the number of
+/// records.
 fn serve(broker: &Broker, name: &str, end: usize, acked: &[String], report: &Value) -> usize {
     let (topic, partition) = name.split_once('/').expect("topic and number");
     let (mut offset, mut served) = (0, 0);
@@ -204,7 +205,7 @@ fn what_is_sound_of_a_quarantined_partition_is_copied_to_a_new_topic() {
     flip_in_journal(data.path(), b"to be damaged");
     check(data.path(), &[]).code(1);
     for _ in 0..2 {
-        // Every start reports the damage, not only the first one.
+        // Every start reports the corruption, not only the first one.
         let broker = Broker::start(data.path());
         assert!(broker.ready.contains("1 partition QUARANTINED"), "{}", broker.ready);
         let refused = run_with_input(&mut broker.ringlog(&["produce", "t"]), b"more\n").code(1);

@@ -59,7 +59,7 @@ fn an_interrupt_leaves_nothing_behind() {
     while is_empty(dir.path()) && begin.elapsed() < PATIENCE {
         thread::sleep(Duration::from_millis(10));
     }
-    // In the middle of publishing: that many records take far longer.
+    // The signal comes during publishing, because this many records take far longer.
     thread::sleep(Duration::from_millis(700));
     running.signal("INT");
     running.finish().code(130);

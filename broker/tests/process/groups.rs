@@ -25,7 +25,7 @@ fn members_share_the_records_and_go_on_where_the_group_has_stopped() {
     broker.create_topic("orders", 8);
     let (mut first, mut second) = (consume(&broker, &[]), consume(&broker, &[]));
     let lines = [first.lines(), second.lines()];
-    // Both have half of the partitions when all have moved.
+    // Each member has half of the partitions when the rebalance is complete.
     let halves = super::helpers::patiently(|_| {
         let found = broker.ringlog(&["group", "describe", "billing", "--json"]).output().expect("it runs");
         let found: serde_json::Value = serde_json::from_slice(&found.stdout).ok()?;
@@ -96,7 +96,7 @@ fn a_record_that_cannot_be_printed_is_not_committed() {
     let data = folder();
     let broker = Broker::start(data.path());
     broker.create_topic("orders", 1);
-    // It is longer than the buffer of the output.
+    // The record is longer than the buffer of the output.
     broker.run_with_input(&["produce", "orders"], "x".repeat(200_000));
     let arguments = ["consume", "orders", "--group", "billing", "--count", "1", "--timeout", "60s"];
     run(&mut redirected(&broker.ringlog(&arguments), ">/dev/full")).code(1);

@@ -12,7 +12,7 @@ pub use ringlog_processes::{
 };
 
 /// A free port that no other test gets. The kernel gives ports from 32,768 on to any socket, also directly
-/// after they were free, so these are lower. Two runs of the tests at a time begin at different ones.
+/// after they were free, so these are lower. Two runs of the tests at a time begin at different ports.
 pub fn free_port() -> u16 {
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     let first = std::process::id() % 24 * 500;
@@ -31,7 +31,7 @@ pub fn ringlog() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringlog"));
     command.env_remove("RINGLOG_BROKER").env_remove("RINGLOG_LOG").stdin(Stdio::null());
     command.env_remove("RINGLOG_LISTEN");
-    // A test knows whether its broker runs.
+    // Commands do not wait for a broker, because a test knows whether its broker runs.
     command.env("RINGLOG_CONNECT_TIMEOUT", "0");
     // Brokers of several tests run at the same time.
     command

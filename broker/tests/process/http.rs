@@ -349,7 +349,7 @@ fn a_take_that_gets_no_reply_gives_its_jobs_back() {
     let (web, _broker, _data) = started(1, &[]);
     let path = "/api/v1/topics/t/queues/q/jobs?wait=20s&lock=1h";
     let workers = |count: u64| move |reply: &Reply| reply.status == 200 && reply.ok()["workers"] == count;
-    // The client must leave while the take waits for a second job. That time is short, so it tries often.
+    // The client must leave while the take waits for a second job. That time is short, so the test repeats.
     for number in 0..20 {
         let (mut stream, mut reply) = (TcpStream::connect(&web.admin).expect("it accepts"), String::new());
         stream.write_all(format!("POST {path}&limit=2 HTTP/1.1\r\n\r\n").as_bytes()).expect("it reads");

@@ -27,7 +27,7 @@ enum Keys {
 struct Issuer {
     url: String,
     tls: Option<Acceptor>,
-    /// Also how often it was asked for them.
+    /// How the issuer answers a request for its keys, and how often it was asked.
     keys: Arc<Mutex<(Keys, usize)>>,
 }
 
@@ -86,7 +86,7 @@ impl Issuer {
         Broker::start_with(data, &[&tokens, flags].concat())
     }
 
-    /// `Err`: whether the client may try it again.
+    /// Authenticates with a token that this key has signed. The error is whether the client may retry.
     fn log_in(&self, broker: SocketAddr, key: &Key) -> Result<(), bool> {
         let claims =
             json!({"iss": self.url, "aud": "ringlog", "sub": "f3a1", "typ": "Bearer", "exp": 1_u64 << 40});
@@ -96,7 +96,7 @@ impl Issuer {
     }
 }
 
-/// With its id.
+/// A signing key, with its id.
 struct Key(Authority, &'static str);
 
 impl Key {
@@ -130,7 +130,7 @@ fn a_new_key_is_fetched_for_its_first_token() {
     });
     assert!(issuer.keys.lock().unwrap().1 - before < 10, "the clients share their fetches");
     issuer.set(Keys::Are(r#"{"keys": []}"#.into()));
-    // On a busy machine, a login may end before the fetch that it has caused.
+    // On a busy machine, an authentication may end before the fetch that it has caused.
     patiently(|_| (issuer.log_in(broker.address, &foreign) == Err(false)).then_some(()))
         .expect("it is refused");
     assert_eq!(issuer.log_in(broker.address, &new), Err(false));
@@ -192,7 +192,7 @@ fn the_doctor_names_what_is_wrong_with_an_issuer() {
     ] {
         let mut doctor = ringlog();
         doctor.args(["doctor", "--data"]).arg(files.path());
-        // A proxy is not used for an issuer on this machine. This one has no answer for it.
+        // A proxy is not used for an issuer on this machine. This proxy could not answer the request.
         doctor.env("ALL_PROXY", &proxy.url).env_remove("NO_PROXY").env_remove("no_proxy");
         let ran = run(doctor.env("RINGLOG_SERVE_OAUTH_ISSUER", url).env("RINGLOG_SERVE_OAUTH_AUDIENCE", "a"));
         assert!(ran.text().contains(words), "{}", ran.text());

@@ -1,4 +1,5 @@
-//! Clients of Kafka's protocol that ask for too much. Memory must stay bounded, and others must get on.
+//! Clients of Kafka's protocol that ask for too much. Memory must stay bounded, and other clients must be
+//! served.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -109,7 +110,7 @@ fn kafka_clients_that_never_read_hold_back_nobody_and_memory_stays_bounded() {
     let input = ("0123456789abcdef".repeat(60) + "\n").repeat(16_000);
     (0..3).for_each(|_| drop(broker.run_with_input(&["produce", "t"], &input)));
     let before = broker.resident_bytes();
-    // Together, they ask for eight gigabytes.
+    // Together, these clients ask for eight gigabytes.
     let mut stuck: Vec<KafkaClient> = (0..64).map(|_| KafkaClient::connect(port_of(&broker))).collect();
     for client in &mut stuck {
         (0..32).for_each(|_| client.send(11, &fetch("t", 2, 4 << 20)));
@@ -119,7 +120,7 @@ fn kafka_clients_that_never_read_hold_back_nobody_and_memory_stays_bounded() {
     assert_eq!(got.stdout.len(), 4 * input.len());
     let resident = broker.resident_bytes();
     assert!(resident < before + (320 << 20), "{} MiB resident, {} before", resident >> 20, before >> 20);
-    // They are still connected, and get what they have asked for.
+    // The stuck clients are still connected, and get what they have asked for.
     let found = stuck[63].next::<FetchRequest>(11);
     let records: usize = found.responses[0].partitions.iter().map(|one| one.records.iter().count()).sum();
     assert!(records > 0, "{found:?}");

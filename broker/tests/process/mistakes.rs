@@ -1,4 +1,4 @@
-//! What users get wrong or try on their first day: each command refuses it, warns of it, or takes it.
+//! What users get wrong or try on their first day: each command refuses it, warns of it, or accepts it.
 
 use std::fs;
 use std::io::{Read, Write};

@@ -20,8 +20,8 @@ use super::helpers::{
 fn exchange(admin: &str, line: &str, headers: &str) -> Option<(u16, String)> {
     let (mut stream, mut answer) = (TcpStream::connect(admin).ok()?, String::new());
     stream.set_read_timeout(Some(PATIENCE)).expect("a valid time");
-    // In one piece: the broker may refuse the first one and close, and then a later one resets the
-    // connection.
+    // Sends one piece: after a first piece, the broker may refuse and close, and a later piece would then
+    // reset the connection.
     stream.write_all(format!("{line} HTTP/1.1\r\n{headers}\r\n").as_bytes()).ok()?;
     stream.read_to_string(&mut answer).ok()?;
     Some((answer.get(9..12)?.parse().ok()?, answer.split_once("\r\n\r\n")?.1.to_owned()))
@@ -122,7 +122,7 @@ fn metrics_and_top_have_the_figures_of_the_command_line() {
 fn a_cluster_has_the_lag_in_partitions_of_other_nodes_and_shows_a_lost_node() {
     const LAG: &str = "group_lag_records{group=\"g\",topic=\"single\"}";
     let mut cluster = Cluster::start();
-    // Each node has a part of it that the others do not have.
+    // Each node has partitions of this topic that the other nodes do not have.
     cluster.run(&["topic", "create", "single", "--partitions", "6", "--replicas", "1"]);
     run_with_input(
         &mut cluster.ringlog(&["produce", "single", "--key-sep", ":"]),

@@ -1,4 +1,4 @@
-//! Commands that wait say so, and go on when the brokers are back.
+//! Commands report that they wait, and continue when the brokers are back.
 
 use std::fs::File;
 use std::path::Path;

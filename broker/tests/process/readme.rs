@@ -1,5 +1,5 @@
-//! Runs the commands of README.md and of the pages for users as they stand there, one block after the other
-//! in one shell. Only ports differ: other programs may use those of the page.
+//! Runs the commands of README.md and of the pages for users exactly as they are written, one block after the
+//! other in one shell. Only ports differ: other programs may use those of the page.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -11,7 +11,7 @@ use ringlog_broker::config::DEFAULT_ADMIN_LISTEN;
 use super::helpers::{folder, free_address, ringlog};
 
 const README: &str = include_str!("../../../README.md");
-/// Their examples use the broker and the topic of the README.
+/// The examples of these pages use the broker and the topic of the README.
 const CLI: &str = include_str!("../../../docs/cli.md");
 const TOPICS: &str = include_str!("../../../docs/topics.md");
 const APPLY: &str = include_str!("../../../docs/apply.md");
@@ -38,7 +38,8 @@ trap 'kill $(jobs -p) 2> /dev/null; wait' EXIT
 ";
 
 const READ_AUDIT: &str = "ringlog consume __audit";
-/// No request waits for its audit record. A reader comes later than the first ones, but a script may not.
+/// No request waits for its audit record. A person reads the audit topic after the first records are written,
+/// but a script may be faster.
 const WAIT_FOR_AUDIT: &str =
     "until ringlog consume __audit --until-end 2>&1 | grep -q '\"action\":\"login\"'; do sleep 0.2; done";
 
@@ -79,7 +80,7 @@ fn run(pages: &[&'static str]) -> String {
     // In files: a broker that runs longer than its shell would keep a pipe open.
     let [output, errors] = ["output", "errors"].map(|name| folder.path().join(name));
     let create = |path: &Path| File::create(path).expect("a file can be created");
-    // It also ends the brokers that the shell has started.
+    // `timeout` also ends the brokers that the shell has started.
     let mut shell = Command::new("timeout");
     shell.args(["300", "bash", "-c", &format!("{PRELUDE}{script}")]);
     shell.current_dir(folder.path()).stdin(Stdio::null()).stdout(create(&output)).stderr(create(&errors));

@@ -170,7 +170,7 @@ fn wrong_requests_get_confluents_error_codes_and_write_nothing() {
 fn what_was_registered_is_there_after_a_kill() {
     let data = folder();
     let (web, broker) = started(data.path(), "on", &[]);
-    // This is near the limit, and much longer in a record.
+    // This schema is near the limit, and much longer in a record.
     let large = json!({ "type": "fixed", "name": "F", "size": 1, "doc": "\"".repeat(500_000) }).to_string();
     assert_eq!([register(&web, "a", "\"int\""), register(&web, "large", &large)], [1, 2]);
     put(&web, "/config", json!({ "compatibility": "FULL" })).ok();
@@ -314,7 +314,7 @@ fn three_nodes_register_at_once_and_give_no_id_twice() {
     let all = webs[second].get("/registry/schemas").ok();
     assert_eq!(webs[third].get(&format!("{SUBJECTS}/shared/versions")).ok(), json!(ids));
 
-    // Serializers and deserializers go on without a quorum.
+    // Serializers and deserializers keep working without a quorum.
     drop(cluster.brokers[second].take());
     let text = all[0]["schema"].as_str().expect("a text");
     assert_eq!(webs[third].get("/registry/schemas/ids/1").ok()["schema"], text);

@@ -100,7 +100,7 @@ fn an_import_copies_ids_versions_deletes_and_levels_and_can_be_repeated() {
     for fields in [&["x"][..], &["x", "y"], &["x", "z"]] {
         register(&old, "inner%2F1", &record("R", fields));
     }
-    // These come before their reference in the order of names.
+    // These subjects come before their reference in the order of names.
     assert_eq!(["a", "gone"].map(|subject| post_outer(&old, subject, "inner/1").status), [200; 2]);
     for path in
         ["gone", "inner%2F1/versions/2", "inner%2F1/versions/2?permanent=true", "inner%2F1/versions/3"]
@@ -127,7 +127,7 @@ fn an_import_that_fails_leaves_no_id_to_give_away() {
     let data = [folder(), folder()];
     let [(old, _first), (new, _second)] = data.each_ref().map(|data| started(data.path(), "on", &[]));
     assert_eq!([register(&old, "a", "\"int\""), register(&old, "b", "\"long\"")], [1, 2]);
-    // It has the subject, the number and the id of another schema.
+    // This schema has the subject, the number and the id of another schema.
     register(&new, "a", "\"string\"");
     assert!(import(&old, &new, &[]).code(1).last_words().contains("--force"));
     let failed = import(&old, &new, &["--force"]).code(1);

@@ -1,4 +1,4 @@
-//! Records as JSON lines, and the steps in docs/operating.md to copy a damaged partition, which use them.
+//! Records as JSON lines, and the steps in docs/operating.md to copy a corrupt partition, which use them.
 
 use serde_json::{Value, json};
 
@@ -81,7 +81,7 @@ fn a_partition_with_a_damaged_place_is_copied_from_before_and_after_it() {
     let broker = Broker::start(data.path());
     broker.run(&["topic", "create", "t", "--partitions", "2"]);
     let produce = ["produce", "t", "--format", "json"];
-    // Batches of their own.
+    // Each call of `produce` makes its own batches.
     broker.run_with_input(&produce, ODD);
     let victim = json!({"partition": 1, "value": "to be damaged ".repeat(1000)});
     broker.run_with_input(&produce, victim.to_string());
@@ -110,7 +110,7 @@ fn a_partition_with_a_damaged_place_is_copied_from_before_and_after_it() {
     assert_eq!(records(copied.text()), expected);
 }
 
-/// Changes a byte where this stands in a segment.
+/// Changes a byte at the place where a segment contains `what`.
 fn flip_in(data: &std::path::Path, what: &[u8]) {
     for path in files_of(&data.join("topics")) {
         let mut bytes = std::fs::read(&path).expect("a file");

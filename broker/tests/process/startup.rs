@@ -332,7 +332,7 @@ fn a_broker_and_the_commands_for_its_directory_read_the_same_variables() {
     let command = |name: &str| {
         let mut command = ringlog();
         command.arg(name).env("RINGLOG_SERVE_DATA", data.path()).env("RINGLOG_SERVE_CORES", "1");
-        // The image sets the short one. With that address, a new broker would refuse to start.
+        // The image sets `RINGLOG_LISTEN`. With that address, a new broker would refuse to start.
         command.env("RINGLOG_LISTEN", "0.0.0.0:0").env("RINGLOG_SERVE_LISTEN", "127.0.0.1:0");
         command
     };

@@ -200,7 +200,7 @@ fn a_consumer_does_not_go_on_in_another_data_folder() {
     takes_no_topic_for_another(true);
 }
 
-/// A consumer is away while its topic is made again: after a deletion, or in a new data folder.
+/// A consumer is away while its topic is created again: after a deletion, or in a new data directory.
 fn takes_no_topic_for_another(is_folder_new: bool) {
     let (data, new) = (folder(), folder());
     let broker = Broker::start(data.path());

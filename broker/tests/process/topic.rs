@@ -100,7 +100,7 @@ fn a_topic_whose_files_are_gone_is_deleted() {
         broker.create_topic(name, 2);
         broker.run_with_input(&["produce", name], "a\nb\n");
     }
-    // A stop writes segments, and a partition with a segment has a folder.
+    // A stop writes segments, and a partition with a segment has a directory.
     assert_eq!(broker.stop_by("TERM").0, Some(0));
     let broker = Broker::start(data.path());
     let topics = data.path().join("topics");

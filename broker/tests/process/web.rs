@@ -32,7 +32,7 @@ pub fn started(partitions: u32, flags: &[&str]) -> (Web, Broker, TempDir) {
     (Web::of(&broker), broker, data)
 }
 
-/// A broker with logins and the topic `t`, on which `ann` and `bob` may do everything.
+/// A broker with authentication and the topic `t`, on which `ann` and `bob` may do everything.
 pub fn with_users() -> (Web, impl Fn(&[&str]) + use<>) {
     let data = folder();
     let password = password_file(data.path());
@@ -149,7 +149,7 @@ impl Web {
         found.unwrap_or_else(|| panic!("{path} is still {last}"))
     }
 
-    /// The events of a stream that have data or an id, as both.
+    /// The events of a stream that have data or an id, as pairs of id and data.
     pub fn events(&self, path: &str) -> impl Iterator<Item = (String, String)> + use<> {
         let response = self.open("GET", path, &[]);
         assert_eq!(response.status(), 200);

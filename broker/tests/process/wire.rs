@@ -105,7 +105,7 @@ impl Wire {
     }
 
     /// Sends these bytes again and again until the socket is full, and closes it. Nothing is left unread, so
-    /// the kernel goes on to send, and no reset.
+    /// the kernel continues to send, and does not reset the connection.
     pub fn fill_and_leave(mut self, bytes: &[u8]) {
         self.stream.set_write_timeout(Some(Duration::from_millis(300))).expect("a time-out can be set");
         while self.stream.write_all(bytes).is_ok() {}

@@ -1,10 +1,10 @@
-//! Nodes find each other again, however they came into the cluster and wherever they are now.
+//! Nodes find each other again, however they joined the cluster and whatever their addresses are now.
 
 use ringlog_client::Record;
 
 use super::*;
 
-/// The voters that joined are in no command line.
+/// No command line lists the voters that joined later.
 #[test]
 fn a_cluster_that_has_grown_from_one_node_comes_back_after_all_have_stopped() {
     run(3, &["node joined an existing cluster"], async |machines| {
@@ -18,7 +18,7 @@ fn a_cluster_that_has_grown_from_one_node_comes_back_after_all_have_stopped() {
         machines.wait_until_sound("orders").await;
         assert_eq!(machines.open().await.produce("before").await, 0);
         machines.kill_all();
-        // The majority does not have the node that the others name with `--join`.
+        // The majority starts without node 1, which the others name with `--join`.
         (2..=NODES).for_each(start);
         assert_eq!(machines.open().await.produce("after").await, 1);
         start(1);
@@ -54,8 +54,8 @@ fn names_are_looked_up_at_each_connect() {
     });
 }
 
-/// Moves the nodes in this order, each to the machine that the last one has left. The other nodes have its
-/// old address in their command lines, and it says its new one.
+/// Moves the nodes in this order, each to the machine that the previous one has left. The other nodes have a
+/// moved node's old address in their command lines, so it announces its new one.
 async fn move_all(machines: &Machines, order: impl IntoIterator<Item = u32>, pause: Duration) {
     let mut at: BTreeMap<u32, u32> = (1..=NODES).map(|node| (node, node)).collect();
     let mut free = LATER;
@@ -87,7 +87,7 @@ fn nodes_that_move_one_after_the_other_are_found() {
     run(3, &[], move_each_node);
 }
 
-/// Its only configured address has no broker any more.
+/// The client's only configured address has no broker any more.
 #[test]
 fn a_client_finds_nodes_that_have_all_moved_while_it_used_one() {
     run(3, &[], async |machines| {

@@ -4,7 +4,7 @@ use ringlog_client::Record;
 
 use super::*;
 
-/// A replica has a key, and is away for much longer than the deletion of that key is kept.
+/// A replica has a key, and is down for much longer than the tombstone of that key is kept.
 async fn delete_a_key_while_a_replica_is_away(machines: &Machines) {
     machines.begin_in_sync().await;
     let client = machines.client().await;

@@ -1,4 +1,4 @@
-//! The metadata log of one node is corrupt. The other nodes have it too.
+//! The metadata log of one node is corrupt. The other nodes have intact copies.
 
 use super::*;
 
@@ -32,7 +32,7 @@ fn a_damaged_metadata_log_is_copied_from_the_others_and_the_node_votes_again() {
             machines.start(damaged);
             sleep(Duration::from_secs(10)).await;
             machines.wait_until_sound("orders").await;
-            // The next majority needs its vote.
+            // The next majority needs the vote of the repaired node.
             let other = 1 + damaged % NODES;
             machines.kill(other);
             machines.wait_until("orders", |described| !runs(described, other)).await;

@@ -29,7 +29,7 @@ impl Machines {
 }
 
 /// Nodes 1 and 2 acknowledge the offsets 3 to 8, and are killed after `pause`. Node 1 forgets them. Node 3 is
-/// stopped before, or it is cut off and so thinks that it is still in sync.
+/// stopped earlier, or it is cut off and so assumes that it is still in sync.
 async fn restore_snapshot(machines: &Machines, pause: Duration, is_cut_off: bool) {
     machines.begin_in_sync().await;
     machines.reassign(vec![1, 2, 3]).await;

@@ -1,4 +1,4 @@
-//! Clients follow the leader of a partition, whatever happens to the last one.
+//! Clients follow the leader of a partition, whatever happens to the previous leader.
 
 use ringlog_client::{Position, Producer, Record};
 use ringlog_reactor::{Instant, Task};
@@ -8,7 +8,7 @@ use super::*;
 
 /// The longest time without an acknowledgement, and without a record.
 const LONGEST_GAP: Duration = Duration::from_secs(3);
-/// A record is sent every so often.
+/// The time between two records.
 const SEND_EVERY: Duration = Duration::from_millis(50);
 
 /// A producer that sends records at a steady rate, and does not wait for their acknowledgements.
@@ -88,7 +88,7 @@ impl Flow {
         Flow { client, writer, read, _reading: reading }
     }
 
-    /// Stops sending. Each record must be there once, in order, and no gap may be too long.
+    /// Stops sending. Each record must have been read once, in order, and no gap may be too long.
     async fn end(self, what: &str) {
         let (count, acked) = self.writer.end().await;
         sleep(Duration::from_secs(5)).await;
@@ -160,7 +160,7 @@ async fn drain_all_but(machines: &Machines, leader: u32) {
     machines.wait_for_leader(leader).await;
 }
 
-/// The client has a connection to a node that leads nothing. Its machine is lost, and no packet says so.
+/// The client has a connection to a node that leads nothing. Its machine is lost, and no packet reports that.
 async fn lead_from_another_machine(machines: &Machines) {
     machines.begin_in_sync().await;
     let leader = machines.open().await.leader;
@@ -184,7 +184,7 @@ fn clients_leave_the_connection_to_a_lost_machine() {
     run(3, &[], lead_from_another_machine);
 }
 
-/// The only voters that are left hear nothing of the others.
+/// The only voter that is left hears nothing from the others.
 #[test]
 fn readers_go_on_without_a_majority() {
     run(3, &["node without contact to the quorum", "reader finds no newer leader"], async |machines| {
@@ -291,13 +291,13 @@ fn clients_leave_a_leader_with_a_full_disk() {
     });
 }
 
-/// A client that has such a node first in its list goes to the next one.
+/// A client that has such a node first in its list then tries the next node.
 #[test]
 fn a_node_that_waits_for_its_cluster_refuses_clients_at_once() {
     run(2, &[], async |machines| {
         machines.begin().await;
         machines.kill(1);
-        // It reaches no other node, and its start does not end.
+        // Node 1 reaches no other node, and its start does not end.
         machines.cut_off(1, true);
         machines.start(1);
         sleep(Duration::from_secs(2)).await;

@@ -65,7 +65,7 @@ async fn fill_as_a_follower(machines: &Machines, full: u32) {
     }
 }
 
-/// The metadata log may come through the connection with the batches that have no place.
+/// The metadata log may use the same connection as the batches for which the disk has no space.
 #[test]
 fn a_follower_with_a_full_disk_learns_that_a_topic_is_deleted() {
     run(3, &["follower waits for space"], async |machines| {
@@ -92,8 +92,8 @@ fn a_topic_can_be_deleted_when_the_disks_of_all_nodes_are_full() {
     });
 }
 
-/// A topic cannot be created on a full node, which tries it again and again. That must leave the space for
-/// the deletion of the topic that fills the disk.
+/// A topic cannot be created on a full node, which retries again and again. The retries must leave enough
+/// space for the deletion of the topic that fills the disk.
 #[test]
 fn a_topic_is_deleted_on_a_full_node_that_cannot_create_another_one() {
     run(3, &[], async |machines| {
@@ -104,7 +104,7 @@ fn a_topic_is_deleted_on_a_full_node_that_cannot_create_another_one() {
             machines.create(name, 3, "1").await;
             for _ in 0..50 {
                 sleep(PAUSE).await;
-                // Other programs take all space that gets free.
+                // Other programs take all space that becomes free.
                 machines.leave(full, 0);
             }
         }

@@ -33,7 +33,7 @@ async fn restart_all_on_full_disks(machines: &Machines) {
                 machines.hosts[&node].kill()
             }
             machines.avoid(node);
-            // Other programs take all space that gets free.
+            // Other programs take all space that becomes free.
             machines.leave(node, 0);
         }
         machines.start_all();

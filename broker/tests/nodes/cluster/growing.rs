@@ -43,7 +43,7 @@ fn a_node_that_was_alone_becomes_a_cluster_wherever_its_start_is_killed() {
     });
 }
 
-/// A client that knows the deleted topic would take the new one for it.
+/// A client that knows the deleted topic would mistake the new topic for it.
 #[test]
 fn the_id_of_a_topic_that_was_deleted_before_is_not_used_again() {
     run(1, &["node that was alone began a cluster"], async |machines| {

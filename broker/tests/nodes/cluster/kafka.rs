@@ -130,7 +130,7 @@ fn clients_learn_the_leader_and_the_replicas_and_old_epochs_are_fenced() {
     });
 }
 
-/// The broker that it saw stop may run again, and be the only one that its clients can reach.
+/// A broker that the cut-off broker saw stop may run again, and be the only one that clients can reach.
 #[test]
 fn a_broker_that_is_cut_off_names_all_brokers() {
     run(1, &[], async |machines| {

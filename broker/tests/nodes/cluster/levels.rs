@@ -10,7 +10,8 @@ use super::*;
 const EARLIER: Option<u8> = Some(levels::FIRST);
 
 impl Machines {
-    /// Asks the leader of the quorum about the level. The answer is an error if the level cannot rise.
+    /// Asks the leader of the quorum about the feature level. The answer is an error if the level cannot
+    /// rise.
     async fn upgrade(&self, action: UpgradeAction) -> Result<UpgradeInfo, String> {
         loop {
             self.voters().await;
@@ -35,20 +36,20 @@ impl Machines {
             self.wait_until_it_may_stop(known.node).await;
             self.restart_with(known.node, None);
         }
-        // Waits until the hour before the next level has begun.
+        // Waits until the one-hour delay before the next feature level has begun.
         while !self.upgrade(UpgradeAction::Describe).await.is_ok_and(|known| known.rises_in.is_some()) {
             sleep(PAUSE).await;
         }
     }
 
-    /// Raises the level, when all nodes have been heard.
+    /// Raises the feature level, once the leader has heard from all nodes.
     pub(super) async fn raise_level(&self) {
         while self.upgrade(UpgradeAction::Now).await.is_err() {
             sleep(PAUSE).await;
         }
     }
 
-    /// The level cannot rise for this reason, as soon as the leader knows the nodes.
+    /// Checks that the feature level cannot rise for this reason, once the leader knows the nodes.
     async fn refused_because(&self, reason: &str) {
         loop {
             let refused = self.upgrade(UpgradeAction::Now).await.expect_err("the level must not rise");
@@ -76,7 +77,7 @@ impl Machines {
         self.refusal_of(node).await
     }
 
-    /// Starts a release that may end with an error. The result has that error then.
+    /// Starts a release that may end with an error. The returned cell then gets that error.
     fn try_release(&self, node: u32, release: Option<u8>) -> Rc<RefCell<String>> {
         self.hosts[&node].set_release(release);
         self.start_to_fail(node, config_of(node, begin_of(node)), 2)
@@ -125,7 +126,7 @@ fn a_setting_for_schema_ids_waits_for_its_level() {
     });
 }
 
-/// Upgrades a cluster node by node, takes one of them back, and raises the level at the end.
+/// Does a rolling upgrade, downgrades one node again, and raises the feature level at the end.
 async fn upgrade_node_by_node(machines: &Machines) {
     machines.begin_earlier().await;
     // The other nodes may not know yet that the topic is committed.
@@ -141,7 +142,7 @@ async fn upgrade_node_by_node(machines: &Machines) {
     machines.raise_level().await;
     assert_eq!(machines.level().await, levels::NEWEST);
     for node in 1..=NODES {
-        // Each of them reads what was written before and after.
+        // Each node reads the entries from before and after the feature level rose.
         machines.restart_with(node, None);
         machines.open().await;
         machines.wait_until_sound("orders").await;
@@ -163,7 +164,7 @@ fn restarts_are_planned_while_an_earlier_release_leads() {
         let client = client_at(first).await;
         let plan = client.admin().restart_plan().await.unwrap();
         assert!(plan.iter().all(|known| known.may_stop()) && plan[2].node == leader, "{plan:?}");
-        // The cluster has not noticed this yet.
+        // The cluster has not noticed the kill when the plan is requested.
         machines.kill(first);
         for known in machines.client().await.admin().restart_plan().await.unwrap() {
             let is_needed = known.node != first;
@@ -172,7 +173,7 @@ fn restarts_are_planned_while_an_earlier_release_leads() {
     });
 }
 
-/// The level must not rise while a node is away that may come back with the earlier release.
+/// The feature level must not rise while a node is down that may come back with the earlier release.
 async fn upgrade_without_a_node(machines: &Machines) {
     machines.begin_earlier().await;
     machines.kill(3);
@@ -259,8 +260,8 @@ fn no_folder_changes_while_a_node_is_cut_off() {
     });
 }
 
-/// Kills a node while the level rises, and starts the earlier release on it. That must work as before, or be
-/// refused because of the folder: the node must not meet an entry that it cannot read.
+/// Kills a node while the feature level rises, and starts the earlier release on it. That must work as
+/// before, or be refused because of the data directory: the node must not meet an entry that it cannot read.
 async fn go_back_while_the_level_rises(machines: &Machines) {
     machines.begin_upgraded().await;
     let raising = machines.raise_level();
@@ -294,7 +295,7 @@ async fn meet_an_unreadable_entry(machines: &Machines, is_committed: bool) {
         machines.kill(other);
         machines.network.cut(ip_of(node), ip_of(leader));
     }
-    // Its registration has level 2.
+    // The registration of this node needs feature level 2.
     machines.start(LATER);
     timeout(Duration::from_secs(10), machines.hosts[&node].ended()).await.expect("the node ends");
     let reason = reason.take();

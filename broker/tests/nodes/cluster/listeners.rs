@@ -63,7 +63,7 @@ fn a_leader_that_lacks_the_listener_is_not_named() {
             let (error, leader) = (orders.partitions[0].error_code, *orders.partitions[0].leader_id);
             assert_eq!((metadata.brokers.len(), error, leader), (1, code.code(), -1));
         }
-        // The others name it at their next checkup.
+        // The other nodes report the missing listener at their next health check.
         sleep(Duration::from_secs(5)).await;
         let symptoms = machines.client().await.admin().health().await.unwrap().symptoms;
         let lacking = symptoms.iter().filter(|one| one.cause == "listener_missing" && !one.is_fault);

@@ -1,4 +1,4 @@
-//! Most disks of a cluster are lost, and the folder that is left becomes a cluster of its own.
+//! Most disks of a cluster are lost, and the data directory that is left becomes a cluster of its own.
 
 use ringlog_broker::offline::recover::{RemainingCopy, Remains, look};
 
@@ -98,7 +98,7 @@ async fn recover_although_others_are_left(machines: &Machines) {
     machines.start(3);
     let mut alone = machines.open().await;
     assert_eq!(alone.produce("by the other cluster").await, 1);
-    // The old nodes go on without this one.
+    // The old nodes continue without this one.
     machines.start(1);
     machines.start(2);
     sleep(Duration::from_secs(10)).await;
@@ -111,8 +111,8 @@ fn a_recovered_folder_and_the_old_cluster_do_not_mix() {
     run(3, &[], recover_although_others_are_left);
 }
 
-/// The node was away when the last records were written, some partitions were on the other nodes alone, and
-/// the metadata log and the votes are damaged.
+/// The node was down when the last records were written, some partitions were on the other nodes alone, and
+/// the metadata log and the votes are corrupt.
 #[test]
 fn what_the_folder_lacks_is_named_and_begins_empty() {
     run(4, &[], async |machines| {

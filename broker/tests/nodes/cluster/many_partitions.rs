@@ -1,4 +1,4 @@
-//! Many partitions: what happens to a node costs steps for the node, and not for each partition.
+//! Many partitions: the cost of a node's failure or return grows with the nodes, and not with the partitions.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The queues of a mirror's source go on here.
+//! The queues of a mirror's source continue on the cluster that mirrors it.
 
 use ringlog_client::{MirrorAction, Position};
 
@@ -6,7 +6,7 @@ use super::mirrors::{SOURCE, Sides, write};
 use super::*;
 
 const SENDERS: &str = "senders";
-/// Two rounds of a mirror.
+/// The time for two rounds of a mirror.
 const LOOKED_AGAIN: Duration = Duration::from_secs(12);
 
 /// Takes all jobs, and acknowledges those that `is_done` names. Returns their sorted values.

@@ -1,4 +1,4 @@
-//! The records that wait at a mirror's source are delivered here.
+//! The scheduled records of a mirror's source are delivered on the cluster that mirrors it.
 
 use ringlog_client::{MirrorAction, Position, Record};
 use ringlog_reactor::wall_clock_ms;
@@ -119,7 +119,7 @@ fn a_copy_follows_a_source_that_has_shortened_its_schedule_log() {
             scheduler.send_after(record, SECOND).await.unwrap().await.unwrap();
         }
         sleep(30 * SECOND).await;
-        // A log begins later only when it is in its segments, as after a start.
+        // A log's start offset advances only when its records are in segments, as after a start.
         machines.restart_source().await;
         schedule(&client_at(SOURCE).await, [2]).await;
         sleep(30 * SECOND).await;

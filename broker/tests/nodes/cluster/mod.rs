@@ -71,7 +71,7 @@ use crate::wire_client::WireClient;
 
 /// The first nodes of the cluster.
 const NODES: u32 = 3;
-/// A node that joins it later.
+/// A node that joins the cluster later.
 const LATER: u32 = 4;
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -179,7 +179,7 @@ impl Machines {
         reason.take()
     }
 
-    /// Starts a node that may end with an error. The result has that error then.
+    /// Starts a node that may end with an error. The returned cell then gets that error.
     fn start_to_fail(&self, machine: u32, config: BrokerConfig, shards: usize) -> Rc<RefCell<String>> {
         let reason: Rc<RefCell<String>> = Rc::default();
         let result = Rc::clone(&reason);
@@ -506,7 +506,7 @@ async fn topic_of(node: u32) -> TopicMetadata {
     metadata.topics[0].clone()
 }
 
-/// Runs a test with one seed, or with so many at full depth. Each run must reach these marks.
+/// Runs a test with one seed, or with `seeds` seeds at full depth. Each run must reach these marks.
 fn run(seeds: u64, marks: &[&str], test: impl AsyncFn(&Machines)) {
     run_prepared(&|_| (), seeds, marks, &test);
 }
@@ -584,7 +584,7 @@ fn what_a_cut_off_leader_appends_is_not_acknowledged_and_is_cut() {
         assert_eq!(old.produce("committed").await, 0);
         let cut_off = old.leader;
         machines.cut_off(cut_off, true);
-        // It does not know that others elect another leader.
+        // The cut-off leader does not know that others elect another leader.
         machines.avoid(cut_off);
         let lonely =
             spawn(async move { old.client.try_send_batch(old.handle, batch_of(&["lost", "lost"])).await });
@@ -662,7 +662,7 @@ fn the_only_replica_is_served_when_its_checkpoints_are_lost() {
         machines.create("first", 1, "2").await;
         machines.wait_until_sound("first").await;
         machines.create_on("orders", 12, ("1", "1")).await;
-        // Shard 0 also has the metadata log. A node that has lost it starts with an empty folder.
+        // Shard 0 also has the metadata log. A node that has lost it starts with an empty data directory.
         let is_elsewhere = |known: &PartitionMetadata| known.shard == 1;
         let partitions = metadata_of(1).await;
         let PartitionMetadata { partition, leader, .. } =
@@ -743,7 +743,7 @@ fn without_a_majority_nothing_is_acknowledged() {
         sleep(Duration::from_secs(5)).await;
         assert_eq!(open.produce("b").await, 1);
         machines.kill(others[1]);
-        // It may be in the log of the next leader.
+        // The refused record may be in the log of the next leader.
         assert_eq!(open.refusal("c").await, ErrorCode::LeadershipLost, "one node alone acknowledges nothing");
         assert_eq!(open.refusal("d").await, ErrorCode::NotLeader, "it is not appended");
         machines.start(others[1]);
@@ -890,14 +890,14 @@ fn a_node_that_joins_later_gets_partitions_and_a_vote_when_one_is_free() {
             described.partitions.iter().any(|partition| partition.leader == LATER)
         };
         machines.wait_until("later", has_later).await;
-        // It keeps its number and its replicas after a restart.
+        // The new node keeps its number and its replicas after a restart.
         machines.restart(LATER);
         sleep(Duration::from_secs(5)).await;
         machines.wait_until_sound("later").await;
     });
 }
 
-/// It was started with a list of all nodes first, and then with one of them.
+/// Node 1 starts first with a list of all nodes, and then joins through only one of them.
 #[test]
 fn a_first_node_that_joins_again_can_name_the_others() {
     run(1, &[], async |machines| {
@@ -923,7 +923,7 @@ fn a_node_that_was_away_for_long_takes_a_snapshot_of_the_metadata() {
             delete_topic(&mut connect(open.leader).await, &name).await;
         }
         machines.create_on("new", 3, ("2", "1")).await;
-        // The metadata log begins later only when it is in segments, as it is after a start.
+        // The start offset of the metadata log advances only when the log is in segments, as after a start.
         for node in all_but(away) {
             machines.restart(node);
             drop(machines.open().await);

@@ -10,7 +10,7 @@ use super::*;
 use crate::kafka::KafkaClient;
 
 const RECORD_BYTES: usize = 32 << 10;
-/// So many records are 8 MiB.
+/// This many records take 8 MiB.
 const RECORDS: i64 = 256;
 
 impl Machines {

@@ -33,7 +33,7 @@ fn topics_partitions_and_the_first_group_are_created_while_a_node_is_away() {
             let mut member = Member::at(&brokers, name, None).await;
             member.take_part().await;
             assert_eq!(member.commit(7).await, 0);
-            // It follows when it is back.
+            // The absent node follows when it is back.
             machines.start(away);
             machines.wait_until_sound(name).await;
             machines.wait_until_sound("__consumer_offsets").await;

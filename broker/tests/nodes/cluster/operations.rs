@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Production settings come to small clusters, too.
+/// Users also apply settings for production to small clusters.
 #[test]
 fn a_record_needs_no_more_replicas_than_its_topic_has_now() {
     run(2, &[], async |machines| {
@@ -26,7 +26,7 @@ fn a_partition_moves_while_it_is_used() {
         open.produce_each(0..50, &"m".repeat(10_000)).await;
         let old = open.leader;
         drop(open);
-        // A start writes its records into segments.
+        // A start writes the node's records into segments.
         machines.restart(old);
         machines.start(LATER);
         machines.wait_for_leader(old).await;
@@ -63,7 +63,7 @@ fn a_new_node_takes_over_replicas_and_an_old_one_is_removed() {
         machines.start(LATER);
         machines.wait_until("many", |described| runs(described, LATER)).await;
         machines.change(&ChangeCluster::Balance).await;
-        // It has one of six shards, and there are 39 replicas.
+        // The new node has one of six shards, and there are 39 replicas.
         machines.wait_until("many", |described| described.nodes[3].replicas >= 6).await;
         assert_eq!(machines.open().await.produce("kept").await, 0);
         machines.change(&ChangeCluster::Empty { node: 1 }).await;
@@ -112,7 +112,7 @@ fn a_drained_node_leads_nothing() {
         machines.wait_until("many", leads(true)).await;
         machines.drain(2, true).await;
         machines.wait_until("many", leads(false)).await;
-        // It leads when no other node can.
+        // A drained node leads when no other node can.
         machines.kill(1);
         machines.kill(3);
         machines.start(1);
@@ -165,7 +165,7 @@ fn an_unclean_election_loses_only_what_the_new_leader_lacks() {
     });
 }
 
-/// While it was cut off, its replica was moved away, and the entries that say so are gone.
+/// While the node was cut off, its replica was moved away, and the metadata entries about the move are gone.
 #[test]
 fn a_replica_that_was_moved_away_unnoticed_does_not_count_when_it_returns() {
     run(3, &["metadata taken over from a snapshot", "snapshot of the metadata"], async |machines| {

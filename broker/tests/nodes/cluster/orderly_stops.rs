@@ -7,7 +7,7 @@ use ringlog_reactor::Notify;
 use super::*;
 
 impl Machines {
-    /// Starts a node that stops in order when the result is notified.
+    /// Starts a node that stops cleanly when the returned `Notify` is notified.
     pub(super) fn start_stoppable(&self, node: u32) -> Notify {
         let stop = Notify::new();
         let stopped = stop.notified();
@@ -55,7 +55,7 @@ impl Machines {
 async fn stop_all_and_start_two(machines: &Machines) {
     let stops = machines.begin_in_memory().await;
     machines.stop_all(stops).await;
-    // A start that finds no majority and stops in order changes nothing.
+    // A start that finds no majority and stops cleanly changes nothing.
     for node in 1..=NODES {
         let stop = machines.start_stoppable(node);
         sleep(Duration::from_secs(2)).await;

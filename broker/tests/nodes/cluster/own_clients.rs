@@ -1,4 +1,4 @@
-//! The client library goes on wherever Kafka's clients do.
+//! The client library keeps working in all cases in which Kafka's clients do.
 
 use ringlog_client::{Position, Producer, Record};
 use ringlog_reactor_sim::{DiskFaults, DiskHang};
@@ -160,7 +160,7 @@ async fn restart_all_under_clients(machines: &Machines) {
     committing.next().await.unwrap();
     sleep(Duration::from_secs(6)).await;
     machines.kill_all();
-    // It has to ask for its offsets again.
+    // This member has to ask for its offsets again.
     waiting.rewind();
     let read = spawn(async move { waiting.next().await.map(|record| record.offset) });
     let committed = spawn(async move { committing.commit().await });

@@ -1,4 +1,4 @@
-//! A drain, and a stop in order, are noticed by clients as a short pause at most.
+//! During a drain or a clean stop, clients notice at most a short pause.
 
 use ringlog_client::Record;
 
@@ -22,7 +22,7 @@ impl Machines {
         stops
     }
 
-    /// Starts a node that stops in order when the flag is set.
+    /// Starts a node that stops cleanly when the flag is set.
     fn start_until(&self, node: u32, stops: &Rc<Cell<bool>>) {
         let stops = Rc::clone(stops);
         self.hosts[&node].start(move || async move {
@@ -49,7 +49,7 @@ async fn longest_gap(change: impl Future<Output = ()>) -> Duration {
     writer.end().await.1
 }
 
-/// Stops a node in order. Returns the longest time without an acknowledgement.
+/// Stops a node cleanly. Returns the longest time without an acknowledgement.
 async fn gap_of_stop(machines: &Machines, node: u32, stops: &[Rc<Cell<bool>>]) -> Duration {
     machines.avoid(node);
     let stop = async {
@@ -88,7 +88,7 @@ async fn stop_a_follower_of_a_quiet_partition(machines: &Machines) {
     open.produce("first").await;
     let follower = open.leader % NODES + 1;
     stops[follower as usize].set(true);
-    // Its fence is committed then.
+    // After this time, the fence of the follower is committed.
     sleep(Duration::from_millis(5)).await;
     machines.hosts[&follower].pause(Duration::from_secs(1));
     sleep(Duration::from_millis(100 + random_u64() % 200)).await;

@@ -1,5 +1,5 @@
-//! Random plans of failures and operations, with racks, near readers and a mirror: the invariants O1 to O6.
-//! With `RINGLOG_ALL_STEPS=1` there are many more seeds.
+//! Random plans of failures and operations, with racks, follower fetching and a mirror: the invariants O1 to
+//! O6. With `RINGLOG_ALL_STEPS=1` there are many more seeds.
 
 use ringlog_client::{ChangeCluster as Change, MirrorAction, Record};
 

@@ -1,12 +1,12 @@
 //! What a record costs does not grow with the shards. A simulation has one clock for all cores, so these are
-//! counts, and no times.
+//! counts, and not times.
 
 use std::collections::BTreeSet;
 
 use super::*;
 use crate::kafka::{KafkaClient, produce};
 
-/// Each producer sends so many windows of so many batches.
+/// Each producer sends `WINDOWS` windows of `IN_FLIGHT` batches.
 const WINDOWS: usize = 4;
 const IN_FLIGHT: usize = 16;
 
@@ -61,7 +61,7 @@ fn costs(nodes: u32, shards: usize) -> [f64; 4] {
         let mut partitions = begin(&machines, nodes, shards).await;
         let cores = partitions.iter().map(|known| (known.leader, known.shard));
         assert_eq!(BTreeSet::from_iter(cores).len(), partitions.len(), "each core leads one partition");
-        // Connections get their cores in turn. As on a large machine, none gets that of its partition.
+        // Connections get cores in turn. As on a large machine, none is on the core of its partition.
         partitions.sort_by_key(|known| (known.leader, (known.shard as usize + shards / 2) % shards));
         let mut clients = Vec::new();
         for known in &partitions {

@@ -50,7 +50,7 @@ impl Machines {
     }
 }
 
-/// A node that starts may let a user wait, but must never say that its password is wrong.
+/// Connects as this user. A starting node may let a user wait, but must never report a wrong password.
 async fn log_in(user: &str, nodes: &[u32]) -> Client {
     loop {
         match client_of(user).connect(nodes.iter().map(|node| client_address(*node).to_string())).await {

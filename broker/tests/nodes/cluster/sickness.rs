@@ -1,4 +1,5 @@
-//! A node that sends heartbeats and cannot do its work steps aside, is named, and comes back by itself.
+//! A node that sends heartbeats but cannot do its work gives up its partitions, is reported as sick, and
+//! recovers by itself.
 
 use ringlog_client::Record;
 use ringlog_reactor_sim::{Bottleneck, DiskHang};
@@ -93,7 +94,7 @@ fn a_leader_whose_large_packets_are_lost_hands_over_until_they_arrive() {
     }
 }
 
-/// Node 1 calls the others, but its own port is closed to them.
+/// Node 1 connects to the others, but its own port is closed to them.
 #[test]
 fn a_leader_that_cannot_be_called_hands_over() {
     run(2, &["unreached leader hands over"], async |machines| {
@@ -280,7 +281,7 @@ fn a_leader_is_well_again_although_its_followers_answer_no_probe() {
     });
 }
 
-/// All nodes stand still at the same time, as virtual machines on one overloaded host.
+/// All nodes are paused at the same time, as virtual machines on one overloaded host.
 async fn with_common_pauses(machines: &Machines) {
     machines.begin_in_sync().await;
     let (voters, epoch) = (machines.voters().await, machines.leader_epoch().await);

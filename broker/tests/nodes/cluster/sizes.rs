@@ -25,7 +25,7 @@ fn run_large(test: &dyn Test<Machines>) {
 }
 
 impl Machines {
-    /// Founds a cluster with so many nodes. A group and a transactional id are used at once.
+    /// Founds a cluster with this many nodes. A group and a transactional id are used at once.
     async fn found(&self, nodes: u32) -> Client {
         let first: Vec<NodeAddress> = (1..=nodes).map(|node| peer_address(node).into()).collect();
         (1..=nodes).for_each(|node| self.start_with(node, Begin::With(first.clone())));
@@ -47,7 +47,7 @@ impl Machines {
             .await;
     }
 
-    /// Waits until there are so many voters, and the internal topics have so many replicas in sync, of which
+    /// Waits until there are `size` voters, and the internal topics have `size` in-sync replicas, of which
     /// they need a majority.
     async fn wait_for_size(&self, size: usize) {
         for topic in [GROUPS_TOPIC, TRANSACTIONS_TOPIC] {
@@ -66,7 +66,7 @@ impl Machines {
         }
     }
 
-    /// Takes a node out, with one request to remove it.
+    /// Decommissions a node, with only one request to remove it.
     async fn take_out(&self, node: u32) {
         self.change(&ChangeCluster::Empty { node }).await;
         self.kill(node);
@@ -127,7 +127,7 @@ async fn replace_and_shrink(machines: &Machines) {
     machines.wait_for_nodes(6).await;
     machines.take_out(1).await;
     machines.wait_for_size(5).await;
-    // The second one is lost before it is emptied.
+    // The second of the next two nodes is lost before its replicas are moved away.
     machines.take_out(2).await;
     machines.kill(3);
     machines.take_out(3).await;
@@ -170,7 +170,7 @@ fn a_minimum_that_an_operator_has_set_stays() {
     });
 }
 
-/// The removal of one voter is not committed when that of the next one arrives.
+/// The removal of one voter is not committed when the removal of the next one arrives.
 async fn remove_two_at_once(machines: &Machines) {
     machines.found(5).await;
     for node in [4, 5] {

@@ -8,7 +8,7 @@ use super::*;
 const SLOWEST_ACK: Duration = Duration::from_millis(30);
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A partition with all replicas in sync, and one of its followers. That does not lead the quorum.
+/// Returns an open partition with all replicas in sync, and a follower that does not lead the quorum.
 async fn begin(machines: &Machines, min_in_sync: &str) -> (Opening, u32) {
     machines.begin_with(min_in_sync).await;
     machines.wait_until_sound("orders").await;

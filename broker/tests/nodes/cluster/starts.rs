@@ -1,4 +1,4 @@
-//! Only a start that the cluster has accepted acts, whatever disk it has and whatever number it was given.
+//! A node acts only after the cluster has accepted its start, whatever disk and node number it has.
 
 use super::*;
 
@@ -24,7 +24,7 @@ fn a_start_with_the_number_of_a_running_node_is_refused_and_changes_nothing() {
 
 async fn with_a_wrong_number(machines: &Machines) {
     machines.begin_in_sync().await;
-    // The service manager starts it again and again. The number may be that of the quorum's leader.
+    // The service manager starts the new node again and again. The number may be that of the quorum's leader.
     for number in [1, 2, 3, 3, 3] {
         let reason = machines.start_elsewhere(number, begin_of(LATER));
         while machines.hosts[&LATER].is_running() {
@@ -33,11 +33,11 @@ async fn with_a_wrong_number(machines: &Machines) {
         }
         assert!(reason.borrow().contains("give each node its own"), "{reason:?}");
         if number < 3 {
-            // Its folder belongs to the number that it was started with.
+            // A data directory belongs to the node number that it was started with.
             machines.hosts[&LATER].replace_disk(SimDisk::new(number.into()));
         }
     }
-    // An impatient operator stops it.
+    // An impatient operator stops the new node.
     machines.start_elsewhere(3, begin_of(LATER));
     sleep(Duration::from_secs(3)).await;
     machines.hosts[&LATER].kill();
@@ -47,7 +47,8 @@ async fn with_a_wrong_number(machines: &Machines) {
     assert_eq!(machines.open().await.produce("a").await, 0);
 }
 
-/// The first refused start is counted in the folder. Without its history, the next one would look newer.
+/// The first refused start is counted in the data directory. Without its history, the next one would look
+/// newer.
 #[test]
 fn an_old_copy_of_a_disk_is_refused_each_time_and_elects_no_one() {
     run(4, &["old copy of a disk refused by another node"], with_an_old_copy);

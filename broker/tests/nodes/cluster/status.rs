@@ -1,4 +1,4 @@
-//! What a cluster says about itself is true at each moment.
+//! The status that a cluster reports is true at each moment.
 
 use super::*;
 

@@ -6,7 +6,7 @@ use std::task::Poll;
 
 use super::*;
 
-/// More than any of these futures needs.
+/// More polls than any of these futures needs.
 const POLLS: usize = 6;
 
 /// Drops the future when it is pending for the `polls`th time.

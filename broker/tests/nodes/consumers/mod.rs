@@ -57,7 +57,7 @@ impl Shop {
         self.client.admin().create_topic(topic).partitions(partitions).send().await.unwrap();
     }
 
-    /// Appends one batch with so many records to each of these partitions.
+    /// Appends one batch with this many records to each of these partitions.
     async fn send_to(&self, topic: &str, partitions: impl IntoIterator<Item = u32>, count: usize) {
         let producer = self.client.producer(topic).linger(Duration::from_secs(1)).build().await.unwrap();
         for partition in partitions {

@@ -22,11 +22,11 @@ pub struct Amqp {
     deliveries: VecDeque<Delivery>,
     /// The message whose frames are arriving, and the length of its body.
     incomplete: Option<(Delivery, Option<u64>)>,
-    /// How often it has got `connection.blocked`, and `connection.unblocked`.
+    /// How often the client has received `connection.blocked`, and `connection.unblocked`.
     pub blocks: [u32; 2],
 }
 
-/// The code with which the channel or the connection was closed. 0: it has just ended.
+/// The code with which the channel or the connection was closed. 0: the connection ended without a code.
 pub type Reply<T> = Result<T, u16>;
 
 pub fn declare(name: &str, arguments: &[(&str, Value)]) -> Method {
@@ -227,7 +227,7 @@ impl Amqp {
         }
     }
 
-    /// The messages and the consumers of a queue.
+    /// The numbers of messages and of consumers of a queue.
     pub async fn counts(&mut self, queue: &str) -> Reply<(u32, u32)> {
         match self.ask(declare_as(queue, [true, false, false])).await? {
             Method::QueueDeclareOk { messages, consumers, .. } => Ok((messages, consumers)),
@@ -256,7 +256,7 @@ impl Amqp {
         self.link.send(encode).await;
     }
 
-    /// Whether a message is confirmed.
+    /// Publishes a message, and returns whether it is confirmed.
     pub async fn publish(&mut self, exchange: &str, key: &str, body: &str) -> Reply<bool> {
         self.begin((1, exchange, key), &Properties::default(), body).await;
         Ok(matches!(self.reply().await?, Method::BasicAck { .. }))

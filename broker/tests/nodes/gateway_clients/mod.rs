@@ -12,7 +12,7 @@ use ringlog_broker::config::{AMQP, MQTT, Port, STOMP};
 use ringlog_reactor::net::TcpStream;
 use ringlog_reactor::timeout;
 
-/// A client that expects nothing waits so long.
+/// How long a client waits to check that nothing arrives.
 pub const QUIET: Duration = Duration::from_millis(500);
 const AMQP_PORT: u16 = 5672;
 const MQTT_PORT: u16 = 1883;
@@ -36,14 +36,14 @@ impl Link {
         Some(Link { stream, input: BytesMut::new() })
     }
 
-    /// A failure shows at the next receive.
+    /// Sends a frame. An error is ignored, because the next receive shows it.
     pub async fn send(&self, encode: impl FnOnce(&mut BytesMut)) {
         let mut bytes = BytesMut::new();
         encode(&mut bytes);
         let _ = self.stream.send(vec![bytes.freeze()]).await;
     }
 
-    /// `None`: the connection has ended. Cancel safe.
+    /// Receives the next frame. `None` if the connection has ended. Cancel safe.
     pub async fn receive<T>(&mut self, mut decode: impl FnMut(&mut BytesMut) -> Option<T>) -> Option<T> {
         loop {
             if let Some(found) = decode(&mut self.input) {

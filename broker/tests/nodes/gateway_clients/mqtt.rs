@@ -10,11 +10,11 @@ use super::*;
 pub struct Mqtt {
     pub link: Link,
     pub is_present: bool,
-    /// What has arrived while it has waited for an answer.
+    /// The packets that arrived while the client waited for an answer.
     later: VecDeque<Packet>,
 }
 
-/// A CONNECT. The session stays for so many seconds.
+/// A CONNECT. The session stays for this many seconds.
 pub fn hello(client: &str, expiry_seconds: u32) -> Connect {
     let (properties, client) =
         (Properties(vec![(SESSION_EXPIRY, Value::Number(expiry_seconds))]), client.to_owned());
@@ -88,7 +88,7 @@ impl Mqtt {
         }
     }
 
-    /// Sends a packet, and returns the next one that is no message.
+    /// Sends a packet, and returns the next one that is not a message.
     pub async fn ask(&mut self, packet: Packet) -> Option<Packet> {
         self.send(packet).await;
         loop {

@@ -12,7 +12,7 @@ pub struct Stomp {
     messages: VecDeque<Frame>,
 }
 
-/// The message of an ERROR. It is empty if the connection has just ended.
+/// The message of an ERROR. It is empty if the connection ended without an ERROR.
 pub type Reply<T> = Result<T, String>;
 
 impl Stomp {

@@ -24,7 +24,7 @@ pub(super) async fn grow(client: &mut KafkaClient, topic: &str, count: i32) -> i
     client.ask(3, &request).await.results[0].error_code
 }
 
-/// Clients learn that there are no access rules.
+/// Clients learn that there are no ACLs.
 pub(super) async fn ask_for_rules(client: &mut KafkaClient, kind: ApiKey, versions: (i16, i16)) {
     let code = match kind {
         ApiKey::DescribeAcls => {
@@ -135,7 +135,7 @@ async fn create_with(client: &mut KafkaClient, name: &str, settings: &[(&str, &s
     (made.error_code, made.num_partitions)
 }
 
-/// The clients of such a request would otherwise give up, and send it again.
+/// If the request were slow, its client would time out, and send it again.
 #[test]
 fn many_topics_are_created_changed_and_deleted_as_fast_as_one() {
     let simulation = Simulation::new(3);
@@ -186,7 +186,7 @@ fn many_topics_are_created_changed_and_deleted_as_fast_as_one() {
     });
 }
 
-/// They would delete the newest value of a key, for example a schema.
+/// Such a deletion could remove the newest value of a key, for example a schema.
 #[test]
 fn records_of_a_compacted_topic_cannot_be_deleted() {
     run(2, async |_node, mut client| {
@@ -200,7 +200,7 @@ fn records_of_a_compacted_topic_cannot_be_deleted() {
     });
 }
 
-/// Production settings come to the machines of developers, too.
+/// Users also apply settings for production to the machines of developers.
 #[test]
 fn a_broker_alone_takes_the_settings_for_a_cluster() {
     run(2, async |_node, mut client| {
@@ -327,7 +327,7 @@ fn a_topic_is_refused_or_deleted_with_kafkas_words() {
 
 async fn settings(client: &mut KafkaClient) -> Vec<(String, String)> {
     let described = describe(client, TOPIC, "orders", None).await;
-    // No keys mean all of them.
+    // An empty list of keys means all keys.
     assert_eq!(described, describe(client, TOPIC, "orders", Some(Vec::new())).await);
     let set = described.configs.into_iter().filter(|config| config.config_source == 1);
     set.map(|config| (config.name.to_string(), config.value.unwrap_or_default().to_string())).collect()

@@ -66,7 +66,7 @@ impl Member {
             .with_group_id(GroupId(text("readers")))
             .with_member_id(text(&self.id))
             .with_member_epoch(epoch)
-            // Like librdkafka, it says this only when it joins or leaves.
+            // Like librdkafka, the member sends its instance id only when it joins or leaves.
             .with_instance_id(self.instance.filter(|_| epoch <= 0).map(text))
             .with_rebalance_timeout_ms(if joins { 60_000 } else { -1 })
             .with_subscribed_topic_names(joins.then(Vec::new))
@@ -165,7 +165,7 @@ async fn come_and_go(_node: SimNode, mut client: KafkaClient) {
     assert_eq!(settle(&mut members).await, [9]);
 }
 
-/// A member that has lost its partitions would read from where it was, although others have gone on.
+/// A member that has lost its partitions would read from where it was, although others have read further.
 #[test]
 fn only_present_members_read_the_offsets() {
     run(2, async |_node, _client| {
@@ -205,7 +205,7 @@ fn offsets_can_be_deleted_when_no_member_reads_the_topic() {
     });
 }
 
-/// Two members with names of their own, which have their partitions.
+/// Two static members (with instance ids) that have their partitions.
 async fn two_named_members(readers: &Readers) -> Vec<Member> {
     let first = Member::new("a", Some("first"), readers).await;
     let mut members = vec![first, Member::new("b", Some("second"), readers).await];

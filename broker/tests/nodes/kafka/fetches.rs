@@ -28,7 +28,7 @@ fn a_request_that_does_not_fit_into_memory_is_appended_as_it_arrives() {
             }
         }
         assert_eq!(ends_of(node.address).await, Some([2, 2]));
-        // Only batches may have so many bytes.
+        // Only requests with batches may be this large.
         let mut stranger = KafkaClient::connect().await;
         let start = [&(20_i32 << 20).to_be_bytes()[..], &[0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff]].concat();
         stranger.stream.send(vec![start.into()]).await.unwrap();
@@ -36,7 +36,7 @@ fn a_request_that_does_not_fit_into_memory_is_appended_as_it_arrives() {
     });
 }
 
-/// Clients that go on to ask for a deleted topic would otherwise ask without a pause.
+/// Clients that continue to ask for a deleted topic would otherwise ask without a pause.
 #[test]
 fn a_fetch_waits_for_records_although_one_partition_does_not_exist() {
     run(2, async |_node, mut client| {

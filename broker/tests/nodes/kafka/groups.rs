@@ -34,7 +34,7 @@ pub(crate) struct Member {
     pub generation: i32,
     /// All members, if this one leads.
     members: Vec<StrBytes>,
-    /// What it wants, as the leader reads it.
+    /// The member's subscription, as the group's leader reads it.
     wish: Bytes,
 }
 
@@ -191,7 +191,7 @@ pub(super) async fn ask_all_versions(client: &mut KafkaClient, kind: ApiKey, ver
         ApiKey::AlterPartitionReassignments => {
             ask_empty::<AlterPartitionReassignmentsRequest>(client, versions).await
         }
-        // Without a login that has begun, it ends the connection.
+        // Not sent: outside of a SASL exchange, this request ends the connection.
         ApiKey::SaslAuthenticate => {}
         ApiKey::DescribeClientQuotas => ask_empty::<DescribeClientQuotasRequest>(client, versions).await,
         ApiKey::AlterClientQuotas => ask_empty::<AlterClientQuotasRequest>(client, versions).await,
@@ -284,7 +284,7 @@ fn members_that_want_too_much_are_refused() {
         assert_eq!(member.join().await, Err(Code::InvalidRequest.code()));
         member.wish = vec![7; 900 << 10].into();
         member.join().await.unwrap();
-        // These wait until the first one joins again, which it does not.
+        // These members wait until the first one joins again, which it does not.
         let mut waiting = Vec::new();
         for _ in 0..3 {
             let mut next = Member::new("g", None).await;
@@ -375,7 +375,7 @@ fn a_member_with_a_name_comes_back_without_a_new_generation() {
     run(3, async |_node, _client| {
         let mut first = Member::joined("g", Some("one")).await;
         let mut again = Member::new("g", Some("one")).await;
-        // Java's consumers put their last generation there.
+        // Java's consumers put their last generation into the subscription.
         again.wish = Bytes::from_static(b"orders, and the generation");
         again.join().await.unwrap();
         assert_eq!((again.generation, again.id != first.id), (first.generation, true));
@@ -394,7 +394,7 @@ fn groups_are_the_same_after_a_crash() {
             let instance = (seed % 2 == 1).then_some("one");
             let mut member = Member::joined("g", instance).await;
             if instance.is_some() {
-                // A member with a name has another id now, and the same generation.
+                // A static member has another id now, and the same generation.
                 member = Member::new("g", instance).await;
                 member.join().await.unwrap();
             }
@@ -422,7 +422,7 @@ fn a_leader_that_gives_out_no_partitions_holds_up_nobody_for_ever() {
         let mut leader = Member::new("g", None).await;
         leader.join().await.unwrap();
         let idle = spawn(async move {
-            // It is there, but does nothing.
+            // The leader only sends heartbeats.
             loop {
                 leader.heartbeat().await;
                 sleep(Duration::from_secs(3)).await;

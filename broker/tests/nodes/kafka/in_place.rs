@@ -1,4 +1,4 @@
-//! A request gets the same answers in place and on the general way.
+//! A request gets the same answers in place and on the general path.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::*;
 
 const REQUESTS: usize = 60;
 
-/// A batch that is plain, compressed, damaged, or numbered, or one for a partition that does not exist.
+/// A batch that is plain, compressed, corrupt, or numbered, or one for a partition that does not exist.
 fn draw_batch(random: &Random) -> (i32, Bytes) {
     let (partition, mut builder) = (random.below(PARTITIONS as u64) as i32, BatchBuilder::new(1 << 20));
     let value = vec![b'a'; [200_000, 100_000].get(random.below(16) as usize).copied().unwrap_or(10)];
@@ -55,7 +55,7 @@ fn compare_both_ways(prepare: Prepare<'_>) {
     for seed in ringlog_depth::sample(0..8) {
         let (general, in_place) = (Simulation::new(seed), Simulation::new(seed));
         prepare(&in_place);
-        // A request with a tagged field takes the general way.
+        // A request with a tagged field takes the general path.
         let expected = general.run(outcome(seed, BTreeMap::from([(9, Bytes::new())])));
         assert_eq!(in_place.run(outcome(seed, BTreeMap::new())), expected, "seed {seed}");
         let took_both = |simulation: &Simulation| simulation.reached().contains_key("produce begun in place");
@@ -115,13 +115,13 @@ fn one_core_and_several_give_the_same_answers_to_fetches() {
     }
 }
 
-/// A commit from outside of a group. With a tagged field, it takes the general way.
+/// A commit from outside of a group. With a tagged field, it takes the general path.
 pub(crate) fn commit(offset: i64, is_general: bool) -> OffsetCommitRequest {
     let tags = is_general.then(|| (9, Bytes::new())).into_iter().collect();
     commit_of(GroupId(text("readers")), offset).with_unknown_tagged_fields(tags)
 }
 
-/// Clients send commits on both ways without waiting. The last one in the log counts, also after a restart.
+/// Clients send commits on both paths without waiting. The last one in the log counts, also after a restart.
 fn commit_on_both_ways(prepare: Prepare<'_>, clients: usize) {
     for seed in ringlog_depth::sample(0..12) {
         let simulation = Simulation::new(seed);
@@ -133,7 +133,7 @@ fn commit_on_both_ways(prepare: Prepare<'_>, clients: usize) {
             let mut all = Vec::new();
             for _ in 0..clients {
                 let mut client = KafkaClient::connect().await;
-                // The first request of a connection takes the general way.
+                // The first request of a connection takes the general path.
                 client.ask(8, &commit(0, false)).await;
                 client.ask(8, &commit(0, false)).await;
                 all.push(client);
@@ -197,7 +197,7 @@ fn marks_for_many(batch: &Bytes, mark: &str) -> u64 {
     let count = || simulation.reached().get(mark).copied().unwrap_or(0);
     simulation.run(async {
         let (_node, mut client) = start(2).await;
-        // The first request of a connection takes the general way.
+        // The first request of a connection takes the general path.
         client.produce_one(0, batch_of(&["first"])).await;
         let before = count();
         for partition in 0..2 {

@@ -16,7 +16,7 @@ fn with_header(batch: &Bytes, change: impl Fn(&mut BatchHeader)) -> Bytes {
     batch.freeze()
 }
 
-/// Sarama did not state it before version 1.45.1.
+/// Sarama did not set the largest timestamp before version 1.45.1.
 #[test]
 fn a_batch_without_its_largest_timestamp_is_stored_with_it() {
     run(2, async |_node, mut client| {

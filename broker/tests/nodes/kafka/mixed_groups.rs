@@ -51,7 +51,7 @@ impl Classic {
         self.owned = partitions;
     }
 
-    /// In version 1, with the partitions that it has.
+    /// The member's subscription in version 1, with the partitions that it has.
     fn subscription(&self) -> Bytes {
         let mut bytes = assignment::write_subscription(&["orders".to_owned()]);
         bytes[1] = 1;
@@ -60,7 +60,7 @@ impl Classic {
         bytes.into()
     }
 
-    /// As the leader, it gives itself all partitions.
+    /// Joins the group. If this member becomes the leader, it assigns all partitions to itself.
     async fn join(&mut self) -> Result<(), i16> {
         if self.assignor != "cooperative-sticky" {
             self.read_only(BTreeSet::new());
@@ -84,7 +84,7 @@ impl Classic {
             code => return Err(code),
         }
         let mut all = assignment::write(&vec![("orders".to_owned(), (0..PARTITIONS).collect())]);
-        // What the assignor adds.
+        // The user data that the assignor adds.
         all.splice(all.len() - 4.., [0, 0, 0, 1, 7]);
         let own =
             SyncGroupRequestAssignment::default().with_member_id(self.id.clone()).with_assignment(all.into());
@@ -108,7 +108,8 @@ impl Classic {
         self.client.ask(4, &beat).await.error_code
     }
 
-    /// It must never lose its partitions without being asked for them.
+    /// Takes part in the group. The member must never lose its partitions without being asked to release
+    /// them.
     async fn attend(&mut self) {
         match self.beat().await {
             code if code == Code::RebalanceInProgress.code() => self.join().await.unwrap(),
@@ -172,7 +173,7 @@ async fn change_and_go_back(node: SimNode, _: KafkaClient) {
         assert_eq!(described.groups[0].members.iter().map(|member| member.member_type).sum::<i8>(), 1);
         new.release(&BTreeSet::new());
         new.beat(-1).await.unwrap();
-        // It stops without a word, so it is lost after its own session.
+        // The member stops without leaving, so it is removed when its own session expires.
         second.read_only(BTreeSet::new());
         for _ in 0..7 {
             settle(&mut [&mut first], &mut []).await;
@@ -232,7 +233,7 @@ fn a_member_with_a_name_keeps_its_partitions_with_the_other_protocol() {
         old.join().await.unwrap();
         let mut other = Member::new("other", None, &readers).await;
         settle(&mut [&mut old], &mut [&mut other]).await;
-        // A classic member with a name does not leave when it stops.
+        // A static classic member does not leave when it stops.
         let (had, mut new) = (old.owned.clone(), Member::new("new", Some("one"), &readers).await);
         old.read_only(BTreeSet::new());
         new.attend().await;

@@ -101,7 +101,7 @@ impl KafkaClient {
         response.responses.into_iter().flat_map(|topic| topic.partition_responses).collect()
     }
 
-    /// Sends a request so many times in one write. All must succeed.
+    /// Sends a request this many times in one write. All must succeed.
     pub(super) async fn produce_together(&mut self, body: &ProduceRequest, times: usize) {
         let all = Vec::from_iter((1..=times as i32).map(|number| request(9, self.sent + number, body)));
         self.sent += times as i32;
@@ -205,7 +205,7 @@ pub(super) async fn start_node(shards: usize) -> SimNode {
     SimNode::start_as(BrokerConfig { kafka: Some(KafkaConfig::on(ADDRESS)), ..config() }, shards).await
 }
 
-/// Starts a node with two shards. A topic that a client names is created with so many partitions.
+/// Starts a node with two shards. A topic that a client names is created with this many partitions.
 async fn start_creating(new_topics: u32) -> SimNode {
     let kafka = Some(KafkaConfig { new_topics, ..KafkaConfig::on(ADDRESS) });
     SimNode::start_as(BrokerConfig { kafka, ..config() }, 2).await
@@ -329,7 +329,7 @@ fn errors_have_kafkas_numbers() {
     });
 }
 
-/// Clients of that version could not read them.
+/// Clients with an older version of the request could not read zstd batches.
 #[test]
 fn batches_with_zstd_need_a_client_that_knows_it() {
     run(1, async |_node, mut client| {
@@ -515,7 +515,8 @@ fn many_named_topics_are_created_as_fast_as_one() {
     });
 }
 
-/// A monitor may look at it before there is a group. As an ordinary topic, it would lose old offsets.
+/// A monitor may ask for the topic of the groups before there is a group. As an ordinary topic, it would lose
+/// old offsets.
 #[test]
 fn the_log_of_groups_is_as_it_must_be_whoever_creates_it() {
     Simulation::new(1).run(async {
@@ -526,7 +527,7 @@ fn the_log_of_groups_is_as_it_must_be_whoever_creates_it() {
     });
 }
 
-/// After a disconnection, clients would try it again until their time is over.
+/// After a disconnection, clients would retry until their timeout.
 #[test]
 fn a_client_with_a_password_learns_that_there_is_no_authentication() {
     run(1, async |_node, mut client| {

@@ -131,7 +131,7 @@ impl Member {
         reply.responses.into_iter().flat_map(|topic| topic.partitions).collect()
     }
 
-    /// The partition, the offset and the delivery of each record that it gets.
+    /// The partition, the offset and the delivery count of each record that the member gets.
     async fn take(&mut self, most: i32) -> Vec<(i32, i64, i16)> {
         let mut all = Vec::new();
         for one in self.fetch(most, &[]).await {
@@ -147,7 +147,7 @@ impl Member {
         all
     }
 
-    /// The error of partition 0.
+    /// Settles records, and returns the error code of partition 0.
     async fn settle(&mut self, acks: &[Ack]) -> i16 {
         self.fetch(0, acks).await[0].acknowledge_error_code
     }

@@ -45,7 +45,7 @@ enum Target {
     Leader(i32),
 }
 
-/// A connection to the broker that has something. Later, it may be another one.
+/// A connection to the coordinator or leader in `target`. It moves to another broker when that role moves.
 struct Line {
     brokers: Vec<SocketAddr>,
     target: Target,
@@ -193,7 +193,7 @@ impl Producer {
         Ok(())
     }
 
-    /// Returns what the producer has from now on.
+    /// Ends the transaction. Returns the id and the epoch that the producer has from now on.
     async fn ask_to_end(&mut self, is_commit: bool) -> Result<(ProducerId, i16), Code> {
         let end = EndTxnRequest::default()
             .with_transactional_id(self.id.clone())
@@ -377,7 +377,7 @@ fn a_reader_of_committed_records_finds_no_time_in_an_open_transaction() {
     });
 }
 
-/// The producer can abort it and go on after this error, but not after others.
+/// The producer can abort the transaction and continue after this error, but not after others.
 #[test]
 fn a_late_producer_that_writes_to_another_partition_may_go_on() {
     run(1, async |_node, _client| {
@@ -469,7 +469,7 @@ fn commit_into_a_failing_journal(prepare: Prepare<'_>) {
         let later = Simulation::with_disk(seed, disk);
         later.run(async {
             let _node = start_node(3).await;
-            // This ends what was open.
+            // A new producer with the same id ends the open transaction.
             Producer::new(&format!("id {seed}"), OLD, 900_000).await.unwrap();
             let mut seen = Vec::new();
             for partition in ALL {
@@ -571,7 +571,7 @@ fn the_first_group_can_commit_in_a_transaction() {
     });
 }
 
-/// What came of the transactions of a producer that is interrupted by crashes.
+/// The outcomes of the transactions of a producer that is interrupted by crashes.
 #[derive(Default)]
 struct Outcomes {
     begun: usize,

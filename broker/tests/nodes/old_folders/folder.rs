@@ -8,7 +8,7 @@ use ringlog_reactor_sim::{SimDisk, Simulation};
 use super::archive::{Packed, compat, unpack};
 use super::promises::Promises;
 
-/// A folder of an earlier version, and what its broker has promised.
+/// A data directory of an earlier version, and what its broker has promised.
 pub struct OldFolder {
     pub name: String,
     pub promises: Promises,
@@ -16,7 +16,7 @@ pub struct OldFolder {
 }
 
 impl OldFolder {
-    /// The folders of brokers without a cluster, or those of clusters.
+    /// The data directories of brokers without a cluster, or those of clusters.
     pub fn all(of_clusters: bool) -> Vec<OldFolder> {
         let files = std::fs::read_dir(compat("folders")).unwrap().map(|file| file.unwrap().path());
         let mut names: Vec<String> = files

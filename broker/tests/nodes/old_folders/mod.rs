@@ -1,5 +1,5 @@
-//! Data folders that brokers of earlier versions have written. Everything that those brokers acknowledged is
-//! there after a start, even if the start was killed at any point.
+//! Data directories that brokers of earlier versions have written. Everything that those brokers acknowledged
+//! is readable after a start, even if the start was killed at any point.
 
 #[path = "../../process/compat/archive.rs"]
 mod archive;
@@ -52,8 +52,8 @@ fn folders_of_earlier_versions_are_whole_with_any_number_of_cores() {
     }
 }
 
-/// The paused mirror of `scripts/compat/make mirrors` is there, with its records and its group, and can be
-/// promoted.
+/// The paused mirror of `scripts/compat/make mirrors` still exists, with its records and its group, and can
+/// be promoted.
 pub(super) async fn promote_old_mirror(client: &Client) {
     let admin = client.admin();
     let mirror = admin.mirrors().await.unwrap().remove(0);
@@ -82,7 +82,7 @@ async fn start() {
     node.client().await;
 }
 
-/// The steps of the first start: after so many polls, the files have other names or lengths.
+/// The steps of the first start: the numbers of polls after which the files have other names or lengths.
 fn steps(old: &SimDisk) -> Vec<u64> {
     let disk = old.copy();
     let (mut polls, mut files, mut steps) = (0, disk.files(), vec![0]);

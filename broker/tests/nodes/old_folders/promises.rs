@@ -14,9 +14,9 @@ enum Promise {
         partitions: u32,
     },
     Record(Promised),
-    /// It was sent, but its acknowledgement did not arrive. So it may be there or not.
+    /// A record that was sent, but whose acknowledgement did not arrive. It may be in the log or not.
     Unknown(Promised),
-    /// It is in the log, but its transaction was not committed.
+    /// A record that is in the log, but whose transaction was not committed.
     Aborted(Promised),
     /// A log begins here, or later.
     Start {
@@ -56,7 +56,7 @@ struct Promised {
     timestamp: i64,
     key: Option<String>,
     value: Option<String>,
-    /// If it is not 0, the value is so many zeros.
+    /// If this is not 0, the value consists of this many zeros.
     zeros: usize,
     headers: Vec<(String, String)>,
 }
@@ -165,7 +165,7 @@ impl Promises {
         let aborted = self.aborted.iter().filter(|_| !committed);
         for record in self.records.iter().chain(aborted).filter(|record| record.topic == topic) {
             if self.compacted.contains(topic) {
-                // Only the last one of a key has to stay.
+                // Only the last record of a key has to stay.
                 expected.retain(|_, earlier| earlier.key != record.key);
             }
             expected.insert((record.partition, record.offset), record);

@@ -10,10 +10,10 @@ const JOBS: u32 = 150;
 #[derive(Default)]
 struct Seen {
     has_jobs: bool,
-    /// An acknowledgement was sent.
+    /// The jobs for which an acknowledgement was sent.
     tried: BTreeSet<u32>,
     confirmed: BTreeSet<u32>,
-    /// The deliveries at the last confirmed retry.
+    /// For each job, its delivery count at the last confirmed retry.
     retried: BTreeMap<u32, u32>,
 }
 

@@ -42,7 +42,7 @@ fn records_that_compaction_removes_are_done() {
         shop.set("share.partition.max.record.locks", "20").await;
         shop.send_all((0..50).map(|number| Record::new(number.to_string()).key((number % 3).to_string())))
             .await;
-        // The queue has read the first records before they go.
+        // The queue has read the first records before they are removed.
         next(&mut shop.worker(1).await).await.unwrap().give_back();
         sleep(600 * SECOND).await;
         // The first push has a record, although the queue has read twenty that are gone.

@@ -1,4 +1,4 @@
-//! What a person does with dead records.
+//! Redrive: what an operator does with dead records.
 
 use super::*;
 

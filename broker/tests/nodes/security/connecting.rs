@@ -1,4 +1,4 @@
-//! The ways of the bundled client to connect, and what it says when it is refused or held back.
+//! The ways of the bundled client to connect, and what it reports when it is refused or throttled.
 
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ async fn ask_whether_it_may_stop(secured: &Secured) {
     secured.allow(&[describe(CLUSTER), describe(ORDERS)]).await;
     let plan = alice.restart_plan().await.unwrap();
     assert!(!plan[0].may_stop() && plan[0].hidden >= 2, "{plan:?}");
-    // This does not cover the audit topic.
+    // The wildcard does not cover the audit topic.
     secured.allow(&[describe(CLUSTER), describe(Resource::topic("*"))]).await;
     assert_eq!(alice.topics().await.unwrap().len() + 1, secured.admin.admin().topics().await.unwrap().len());
     assert!(alice.restart_plan().await.unwrap()[0].may_stop());

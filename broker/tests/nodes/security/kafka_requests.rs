@@ -31,9 +31,9 @@ type Ask = Box<dyn Fn(&mut KafkaClient, i16) -> Reply<'_>>;
 
 struct Row {
     key: i16,
-    /// Earlier versions cannot express it.
+    /// The first version that can express this request.
     since: i16,
-    /// The library has no later version.
+    /// The last version of this request that the library has.
     until: i16,
     rights: &'static [Right],
     is_served: fn(&Answer) -> bool,
@@ -280,7 +280,7 @@ fn of_share_groups(known: &MetadataResponse) -> Vec<Row> {
             it.group_ids.push(name(SHARED))
         }),
         row(&[(Read, SHARED), (Read, ORDERS)], open),
-        // Each attempt closes the session, so it opens one before.
+        // Each attempt closes the session, so it opens a session first.
         Row {
             ask: Box::new(move |client, version| {
                 let (mut first, mut last) =

@@ -1,4 +1,4 @@
-//! A mirror whose source needs TLS and a login, and has ACLs.
+//! A mirror whose source needs TLS and authentication, and has ACLs.
 
 use ringlog_client::{MirrorAction, MirrorSpec};
 use ringlog_kafka::Code;

@@ -68,7 +68,7 @@ pub(super) async fn write_secrets(host: &str) {
     }
 }
 
-/// Clients need TLS and a login.
+/// Settings with which clients need TLS and authentication.
 pub(super) fn required() -> SecurityConfig {
     SecurityConfig {
         tls_cert: Some("/keys/broker".into()),
@@ -125,7 +125,7 @@ impl Secured {
         admin.add_rules(&rules.collect::<Vec<_>>()).await.unwrap();
     }
 
-    /// A connection that has only announced its login.
+    /// A connection that has only announced that it will authenticate.
     async fn announce(&self) -> WireClient {
         let hello = Hello { credentials: Some(Vec::new()), ..Hello::new("test", Some(0)) };
         WireClient::introduce(self.node.address, hello).await.unwrap()
@@ -148,7 +148,7 @@ async fn kafka(user: &str) -> KafkaClient {
     client
 }
 
-/// Returns the error code.
+/// Authenticates as this user, and returns the error code.
 async fn log_in(client: &mut KafkaClient, user: &str) -> i16 {
     log_in_with(client, plain(user)).await
 }

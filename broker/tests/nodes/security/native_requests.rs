@@ -17,8 +17,8 @@ use super::{CLUSTER, GROUP, ORDERS, OTHER, Right, Secured, TRANSACTION, client_o
 use crate::wire_client::WireClient;
 use crate::{batch_of, fetch_from, new_topic, produce_frame};
 
-/// These log in, or concern only what the connection has already. A worker is checked when it begins, and
-/// again after each change of the ACLs.
+/// The requests that need no permission: they authenticate, or concern only what the connection has already.
+/// A worker is checked when it begins, and again after each change of the ACLs.
 const FREE: [Kind; 8] = [
     Kind::Want,
     Kind::Settle,
@@ -113,7 +113,7 @@ fn of_coordinators() -> Vec<Row> {
             &[(Read, GROUP), (Describe, ORDERS)],
             GroupAction::Heartbeat { member: "a".into(), epoch: 0, client: "a".into(), topics, owned },
         ),
-        // Both its offsets and its member have the topic.
+        // Both the group's offsets and its member name the topic.
         group(&[(Describe, GROUP), (Describe, ORDERS)], GroupAction::Describe).lists_orders(),
         group(&[(Delete, GROUP)], GroupAction::Delete),
         transaction(TransactionAction::Begin { timeout_ms: 10_000 }),

@@ -1,4 +1,4 @@
-//! The pauses in the replies to a client over its quota, and its requests after it has gone.
+//! The pauses in the replies to a client over its quota, and its requests after it has disconnected.
 
 use std::time::Duration;
 
@@ -107,7 +107,7 @@ fn a_native_client_that_has_gone_is_found_on_any_core() {
             let mut client = secured.native("alice").await;
             let handle = open(&mut client, partition).await;
             client.try_send_batch(handle, large_batch(0, 10_000)).await.unwrap();
-            // The last one finds no room on its way to another core.
+            // The last batch finds no space in the queue to another core.
             for _ in 0..2 {
                 let held = large_batch(0, FORWARD_BYTES / 2 + 1);
                 let _ = timeout(Duration::from_secs(1), client.try_send_batch(handle, held)).await;

@@ -11,9 +11,9 @@ use super::kafka_requests::Kafka;
 use super::native_requests::Native;
 use super::{Right, Secured, run, run_with_gateways};
 
-/// A reply.
+/// A reply to a request.
 pub struct Answer {
-    /// Its error is that of a missing permission.
+    /// Whether the reply's error reports a missing permission.
     pub is_denied: bool,
     pub text: String,
 }
@@ -32,15 +32,15 @@ pub struct Row<C> {
 
 /// The requests of one protocol.
 pub trait Requests {
-    /// The name of its listener.
+    /// The name of the protocol's listener.
     const NAME: &str;
-    /// Mutants that its table finds.
+    /// Mutants that the protocol's table finds.
     const MUTANTS: &[&str];
-    /// It needs a listener that a node has not by default.
+    /// Whether the protocol needs a listener that a node does not have by default.
     const IS_GATEWAY: bool = false;
     type Client;
 
-    /// The kinds of all requests that the broker answers after a login.
+    /// The kinds of all requests that the broker answers after authentication.
     fn kinds() -> Vec<String>;
 
     /// A connection of `alice`, and the rows. Later rows use what earlier ones have created. The rounds use
@@ -48,8 +48,8 @@ pub trait Requests {
     async fn begin(secured: &Secured, round: u32) -> (Self::Client, Vec<Row<Self::Client>>);
 }
 
-/// The permissions without each one of them, and at last all. In place of the missing one, the client gets
-/// all operations on its resource that do not include it.
+/// The sets of permissions to try: each lacks one of `rights`, and the last has all. In place of the missing
+/// permission, the client gets all operations on its resource that do not include it.
 fn attempts(rights: &[Right]) -> impl Iterator<Item = Vec<Right>> {
     let others = |(needed, resource): Right| {
         let all =
@@ -57,7 +57,7 @@ fn attempts(rights: &[Right]) -> impl Iterator<Item = Vec<Right>> {
         let includes = move |other: &_| match needed {
             Describe => matches!(other, Read | Write | Delete | Alter | Describe),
             DescribeConfigs => matches!(other, AlterConfigs | DescribeConfigs),
-            // It only stands in for other permissions.
+            // `ClusterAction` only replaces other permissions.
             ClusterAction => true,
             _ => *other == needed,
         };

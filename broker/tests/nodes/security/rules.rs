@@ -66,7 +66,7 @@ fn a_very_long_produce_without_the_right_is_found() {
 fn a_produce_in_place_without_the_right_is_found() {
     run(&[], async |_| {
         let mut client = kafka("alice").await;
-        // The first request of a connection takes the general way.
+        // The first request of a connection takes the general path.
         for partition in [0, 0, 1] {
             assert_eq!(client.produce_one(partition, batch_of(&["a"])).await.error_code, denied().0);
         }
@@ -82,7 +82,7 @@ fn a_fetch_or_a_commit_in_place_without_the_right_is_found() {
     run(&[], async |secured| {
         let find = FindCoordinatorRequest::default().with_key("readers".into());
         kafka("admin").await.ask(3, &find).await;
-        // One of two connections is on the core of the partition, and one on that of the group.
+        // One of two connections is on the core of the partition, and one on the core of the group.
         for mut client in [kafka("alice").await, kafka("alice").await] {
             secured.allow(&[(Read, Resource::group("readers"))]).await;
             for _ in 0..2 {
@@ -103,7 +103,7 @@ fn records_of_a_transaction_need_its_id() {
         batch.set_transactional();
         batch.push(0, None, Some(b"a"), []).unwrap();
         let (batch, mut client) = (batch.finish_plain(), kafka("alice").await);
-        // Later requests could be taken in place.
+        // Later requests could be served in place.
         for partition in [0, 0, 1] {
             let batches = [(partition, batch_of(&["a"])), (partition, batch.clone())];
             let code =

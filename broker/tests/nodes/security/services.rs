@@ -30,7 +30,7 @@ async fn serve(secured: &Secured, seed: u64) {
     secured.allow(&ALL).await;
     let alice = client_of("alice").connect([secured.node.address.to_string()]).await.unwrap();
     let group = alice.consumer_group("billing").topics(["orders"]).from(Position::End).manual_marks();
-    // This member stays, so no new one hides a partition that it has stopped reading.
+    // This member stays, because a new one would hide a partition that it has stopped reading.
     let _lasting = spawn(work(group.clone().build().await.unwrap(), random.split(1), processed.clone()));
     let producing = spawn(produce(alice, random.split(2)));
     let mut passing = None;
@@ -71,7 +71,7 @@ async fn produce(client: Client, random: Random) -> BTreeSet<u8> {
     acknowledged
 }
 
-/// Gives each record to a worker of its own, and goes on after each error.
+/// Gives each record to a worker of its own, and continues after each error.
 async fn work(mut member: GroupConsumer, random: Random, processed: Numbers) {
     let mut workers = Vec::new();
     loop {

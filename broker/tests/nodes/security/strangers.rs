@@ -26,7 +26,7 @@ use crate::wire_client::WireClient;
 use crate::{SimNode, config};
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Its clients can have any address.
+/// A listener behind a proxy, so its clients can have any address.
 const BEHIND_PROXY: &str =
     "name=a,protocol=kafka,listen=127.0.0.1:2001,tls=off,proxy-from=127.0.0.0/8,insecure=on";
 

@@ -17,7 +17,7 @@ use super::{FOR_CLIENTS, LIFETIME, client_of, log_in_with, required, run, simula
 use crate::kafka::{ADDRESS, KafkaClient};
 use crate::{SimNode, config};
 
-/// A token that is valid for a quarter of the longest login.
+/// A token that is valid for a quarter of the longest lifetime of an authentication.
 fn token(mut claims: Value) -> String {
     let end = (wall_clock_ms() + LIFETIME.as_millis() as i64 / 4) / 1000;
     (claims["iss"], claims["aud"], claims["exp"]) = ("issuer".into(), "ringlog".into(), end.into());
@@ -93,7 +93,7 @@ fn a_bound_token_needs_its_certificate_and_an_emptied_file_withdraws_all_keys() 
 fn the_name_admin_is_special_only_with_its_password_file_and_people_cannot_choose_it() {
     simulate(&[], async |_| {
         write_secrets("127.0.0.1").await;
-        // Whether the client gets in, and whether it may do everything.
+        // Whether the client is authenticated, and whether it may do everything.
         for (claim, name, has_file, listed, expected) in [
             ("sub", "admin", true, "", Some(true)),
             ("sub", "admin", false, "", Some(false)),

@@ -1,4 +1,4 @@
-//! Reads the data folders in `compat/folders`, which brokers of earlier versions have written.
+//! Reads the data directories in `compat/folders`, which brokers of earlier versions have written.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 
-/// The unit of an archive.
+/// The block size of a tar archive.
 const BLOCK: usize = 512;
 /// The unit in which files are read. Journals are nearly all zeros, and those pages are left out.
 const PAGE: usize = 4096;
@@ -26,7 +26,8 @@ pub fn compat(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../compat").join(path)
 }
 
-/// The content of a data folder. It is unpacked only once, because its journals have many megabytes of zeros.
+/// The content of a data directory. It is unpacked only once, because its journals have many megabytes of
+/// zeros.
 pub fn unpack(name: &str) -> Vec<Packed> {
     static UNPACKED: Mutex<BTreeMap<String, Vec<Packed>>> = Mutex::new(BTreeMap::new());
     let archive = File::open(compat(&format!("folders/{name}.tar.zst"))).expect("the folder is there");

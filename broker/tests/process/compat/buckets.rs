@@ -1,4 +1,4 @@
-//! The object stores in `compat/buckets`, each with the data folders of its brokers.
+//! The object stores in `compat/buckets`, each with the data directories of its brokers.
 
 use std::fs::File;
 use std::process::{Command, Stdio};

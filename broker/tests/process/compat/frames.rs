@@ -116,7 +116,7 @@ fn requests_for_earlier_versions_get_the_same_answers() {
     for version in answers() {
         let data = data_of(&version.version);
         let broker = Broker::start(data.path());
-        // The commands came first.
+        // In the recording, the commands ran before the frames, so their topics are created first.
         for creation in version.commands.iter().filter_map(super::commands::Recorded::creation) {
             broker.run(&creation);
         }

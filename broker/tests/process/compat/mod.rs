@@ -1,4 +1,4 @@
-//! Programs, scripts and clients that were written for an earlier version go on to work. `compat/README.md`
+//! Programs, scripts and clients that were written for an earlier version still work. `compat/README.md`
 //! describes the data, which brokers of those versions have made.
 
 mod archive;
@@ -19,7 +19,7 @@ use super::helpers::folder;
 /// What the broker and the command line of a version have answered, with its folder `stopped`.
 #[derive(Deserialize)]
 struct Answers {
-    /// The commit.
+    /// The commit of that version.
     #[serde(skip)]
     version: String,
     commands: Vec<commands::Recorded>,
@@ -39,7 +39,7 @@ fn answers() -> Vec<Answers> {
     paths.iter().map(read).collect()
 }
 
-/// The data folder with which a version has answered.
+/// The data directory with which a version has answered.
 fn data_of(version: &str) -> TempDir {
     let data = folder();
     for file in archive::unpack(&format!("{version}-stopped")) {

@@ -66,7 +66,7 @@ fn programs_for_earlier_versions_compile_and_work() {
     printed("types", "all types are as they were");
     let mut subscriber = Running::spawn(&mut program("subscribe", &broker));
     let lines = subscriber.lines();
-    // It reads only what is sent after it has begun.
+    // The subscriber reads only what is sent after it has begun.
     let is_greeted =
         || lines.recv_timeout(Duration::from_millis(200)).is_ok_and(|line| line.contains("Hello, "));
     let greeted = (0..200).any(|_| {

@@ -24,7 +24,7 @@ struct Shared {
     ledger: Arc<Ledger>,
     /// The sequence numbers, by partition and offset.
     seen: Mutex<Vec<Vec<u64>>>,
-    /// How often it received the error that records are lost.
+    /// How often the consumer received the error that records are lost.
     told: AtomicU64,
     stopped: AtomicBool,
     waker: Mutex<Option<Waker>>,
@@ -51,7 +51,7 @@ impl Follower {
         Follower { shared }
     }
 
-    /// Waits until it has received all records in the ledger up to these ends.
+    /// Waits until the consumer has received all records in the ledger up to these ends.
     pub fn must_have_seen(&self, ends: &[i64]) -> Result<(), Fault> {
         let mut difference = None;
         let outcome = patiently(|wait| {
@@ -72,7 +72,7 @@ impl Follower {
         })
     }
 
-    /// How often it received the error that records are lost.
+    /// How often the consumer received the error that records are lost.
     pub fn told(&self) -> u64 {
         self.shared.told.load(Ordering::SeqCst)
     }
@@ -106,7 +106,7 @@ impl Shared {
         Ok(())
     }
 
-    /// The next record. `None` when this must end.
+    /// The next record. `None` when the consumer must end.
     fn next(&self, consumer: &mut Consumer) -> Option<Result<ConsumedRecord, ConsumeError>> {
         block_on(std::future::poll_fn(|context| {
             *self.waker.lock().unwrap_or_else(PoisonError::into_inner) = Some(context.waker().clone());
@@ -149,7 +149,8 @@ impl Shared {
         }
     }
 
-    /// The first partition and offset where it differs from the ledger, and how many records it has received.
+    /// The first partition and offset where the consumer differs from the ledger, and how many records it has
+    /// received.
     fn first_difference(&self, ends: &[i64]) -> Option<(usize, usize, usize)> {
         let seen = self.lock();
         let differs = |(partition, seen): (usize, &Vec<u64>)| {

@@ -44,9 +44,9 @@ enum Fate {
     Acked,
     /// The connection ended before the ack.
     Unknown,
-    /// It is certainly not in the log.
+    /// The record is certainly not in the log.
     Refused,
-    /// It was acknowledged in memory and lost in a crash.
+    /// The record was acknowledged in memory and lost in a crash.
     Lost,
 }
 

@@ -8,7 +8,7 @@ use super::random::Random;
 
 /// A topic and the load on it.
 pub struct Topic {
-    /// Its name.
+    /// The topic's name.
     pub name: &'static str,
     /// The number of partitions. Records go to them in turn.
     pub partitions: u32,

@@ -43,7 +43,7 @@ fn a_publisher_waits_on_a_full_disk_and_loses_nothing() {
             sent += 1;
         }
         assert_eq!(client.blocks, [1, 0]);
-        // These fill what the broker takes from a connection, so it reads no heartbeats for a long time.
+        // These messages fill the broker's buffer for the connection, so it reads no heartbeats for long.
         let more = async {
             for _ in 0..8 {
                 client.begin((1, "", "q"), &Properties::default(), &body).await;
@@ -452,7 +452,7 @@ fn a_message_that_has_died_before_a_restore_reaches_its_dead_letter_exchange() {
         admin.remote(RemoteRequest::Set(spec)).await.unwrap();
         let dying = declare("q", &[("x-dead-letter-exchange", Value::text("amq.fanout"))]);
         client.ask_all([dying, declare("dead", &[]), bind("dead", "amq.fanout", "")]).await;
-        // The letter waits while the queue of its exchange refuses it.
+        // The dead letter waits while the queue of its exchange refuses it.
         let limit = |bytes: Option<&str>| [("max.message.bytes".to_owned(), bytes.map(str::to_owned))];
         admin.alter_topic("dead", limit(Some("1024"))).await.unwrap();
         let body = "x".repeat(2000);

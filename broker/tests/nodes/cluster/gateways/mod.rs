@@ -77,7 +77,7 @@ impl Nodes<'_> {
     }
 }
 
-/// Runs a test on so many nodes. It must fail with each of the mutants.
+/// Runs a test on each of these numbers of nodes. It must fail with each of the mutants.
 fn on_each(counts: &[u32], mutants: &[&'static str], test: impl AsyncFn(&Nodes<'_>)) {
     for count in counts {
         let whole = async |machines: &Machines| Box::pin(test(&Nodes::begin(machines, *count).await)).await;
@@ -169,7 +169,7 @@ fn a_cluster_serves_these_clients_only_from_its_level_on() {
     });
 }
 
-/// The folders are those of `scripts/compat/make gateways`.
+/// The data directories were written by `scripts/compat/make gateways`.
 #[test]
 fn the_exchanges_queues_and_sessions_of_an_earlier_version_go_on() {
     for count in [1, NODES] {

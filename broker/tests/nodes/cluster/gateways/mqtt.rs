@@ -43,7 +43,7 @@ fn a_slow_subscriber_gets_all_messages_in_their_order() {
         let (mut writer, mut slow) = (nodes.mqtt(1, hello("w", 0)).await, nodes.mqtt(1, hello("s", 0)).await);
         assert_eq!(slow.subscribe("a", 1).await, Some(1));
         publish_all(&mut writer, "a", &numbers(0..2000)).await;
-        // What it subscribes to now begins now, although it reads earlier records.
+        // A new subscription gets only new messages, although the subscriber still reads earlier ones.
         assert_eq!(writer.publish(message("b", 1, "early")).await, Some(0));
         assert_eq!(slow.subscribe("+", 1).await, Some(1));
         publish_all(&mut writer, "a", &numbers(2000..2010)).await;

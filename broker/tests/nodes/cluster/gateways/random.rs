@@ -19,10 +19,10 @@ struct Plan<'a> {
     nodes: &'a Nodes<'a>,
     random: RefCell<Random>,
     is_calm: Cell<bool>,
-    /// Bodies are a protocol and a number.
+    /// The bodies of the sent messages. Each is a protocol and a number.
     sent: RefCell<BTreeSet<String>>,
     confirmed: RefCell<BTreeSet<String>>,
-    /// By the protocol of the reader.
+    /// The bodies that were read, for each protocol of a reader.
     read: [RefCell<BTreeSet<String>>; 3],
     settled: RefCell<BTreeSet<String>>,
     /// The packet ids that the reader of MQTT has got and not released.

@@ -12,7 +12,7 @@ use ringlog_remote::simulated::{Behaviour, SimulatedBucket};
 
 use super::*;
 
-/// So many records fill a segment.
+/// This many records fill a segment.
 const PER_SEGMENT: u32 = 16;
 /// The settings of a topic that keeps about one segment on the disks.
 const TIERED: &[(&str, &str)] =
@@ -61,7 +61,7 @@ impl Site {
         Site { bucket, admin: client.admin(), client }
     }
 
-    /// With a point every so many seconds, each kept for ten times as long.
+    /// Starts a site that writes a restore point every `point_seconds`, and keeps each for ten times as long.
     async fn start(machines: &Machines, point_seconds: u64) -> Site {
         let site = Site::bare(machines, SimulatedBucket::create("archive")).await;
         let (point_ms, keep_ms) = (Some(point_seconds * 1000), Some(point_seconds * 10_000));
@@ -138,12 +138,12 @@ impl Site {
         topics.into_iter().find(|one| one.name == topic).unwrap_or_default()
     }
 
-    /// Waits until only the store has at least so many offsets.
+    /// Waits until at least this many offsets are only in the object store.
     async fn wait_for_remote(&self, topic: &str, offsets: u32) {
         eventually("local retention", async || self.copy_of(topic).await.remote_only >= offsets.into()).await;
     }
 
-    /// Makes an exact point, and returns its time.
+    /// Writes an exact restore point, and returns its time.
     async fn point(&self) -> i64 {
         loop {
             match self.ask(RemoteRequest::MakePoint).await.map(|made| made.points[0]) {
@@ -187,7 +187,7 @@ impl Site {
         .await;
     }
 
-    /// What a check of the newest point finds.
+    /// The faults that a check of the newest restore point finds.
     async fn faults(&self) -> Vec<String> {
         let mut found = self.ask(RemoteRequest::BeginCheck(true)).await.unwrap().check.unwrap();
         while !found.is_over {

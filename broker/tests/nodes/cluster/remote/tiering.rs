@@ -30,7 +30,7 @@ async fn write_transactions(site: &Site, count: u32) -> Vec<u32> {
         for number in all.clone() {
             transaction.send("orders", record(number).partition(0)).await.unwrap().await.unwrap();
         }
-        // An uploader that does not wait for the end has time now.
+        // An uploader that wrongly does not wait for the end of the transaction has time to upload now.
         sleep(2 * SECOND).await;
         if round % 2 == 0 {
             transaction.abort().await.unwrap();
