@@ -38,10 +38,10 @@ pub type ByTopic<T> = Vec<(String, Vec<T>)>;
 /// A partition, and the offset that a group has committed for it.
 pub type Found = (i32, Result<Option<Committed>, ErrorKind>);
 
-/// The next offset that a group reads from a partition, with its leader epoch and what the client notes.
+/// The next offset that a group reads from a partition, with its leader epoch and the client's metadata.
 ///
 /// # Errors
-/// If the partition does not exist, or the note is too long.
+/// If the partition does not exist, or the metadata is too long.
 pub fn new_offset<'a>(
     shard: &Shard,
     (topic, partition): (Allowed<to::CommitOffset, &'a str>, i32),
@@ -99,11 +99,12 @@ fn admit(
     Ok(offsets)
 }
 
-/// In place of the leader epoch: a mirror has stored this offset. Clients get -1, which is none.
+/// Stored as the leader epoch of an offset that a mirror has copied. Clients get -1, which means no epoch.
 const COPIED: i32 = -2;
 
-/// Stores offsets that a mirror has read at its source, and replaces its own. A group that has committed here
-/// has moved here, unless it goes on at the source, beyond that commit: `renewed` has those partitions.
+/// Stores offsets that a mirror has read at its source. They replace offsets that were copied before. A
+/// commit of the group in this cluster is replaced only by a higher offset, and only for the partitions in
+/// `renewed`, where the group has committed at the source again.
 ///
 /// # Errors
 /// [`ErrorKind::GroupInUse`] if the group has members, or why the offsets cannot be stored now.
@@ -160,7 +161,7 @@ pub async fn commit_in_transaction(
 /// Deletes offsets in topics that no member of the group reads. Returns a result for each partition.
 ///
 /// # Errors
-/// If the group does not exist, has members that do not say what they read, or cannot be stored now.
+/// If the group does not exist, has members whose subscriptions are unknown, or cannot be stored now.
 #[boxed]
 pub async fn delete(
     coordinator: &GroupCoordinator,
@@ -198,7 +199,7 @@ pub fn has_none(
 }
 
 /// Reads committed offsets: of these partitions, or all. `member` has the id and the epoch of a client that
-/// says that it is a member. If `is_stable`, an offset that is about to be replaced is an error.
+/// reads as a member. If `is_stable`, an offset that is about to be replaced is an error.
 ///
 /// A topic that the client may not describe has an error if the client has named it, and is left out if not.
 ///

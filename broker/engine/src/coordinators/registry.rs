@@ -28,7 +28,7 @@ use crate::ops::state_log::StateLog;
 use crate::ops::topics;
 use crate::shard::state::Shard;
 
-/// How often coordinators do what is due.
+/// How often coordinators run their periodic work.
 const TICK: Duration = Duration::from_millis(100);
 /// How often [`Coordinators::start_all`] looks for logs that this node has begun to lead.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -47,7 +47,7 @@ struct Started<T> {
     coordinator: Rc<T>,
     /// The result of reading the log. `None`: it is being read.
     loaded: Cell<Option<Result<(), ErrorKind>>>,
-    /// The coordinator does not look after its state any more.
+    /// The coordinator has stopped, and does no more periodic work.
     has_ended: Cell<bool>,
 }
 
@@ -108,7 +108,7 @@ impl<T: Coordinator> Coordinators<T> {
                     Rc::new(Started { coordinator, loaded: Cell::new(None), has_ended: Cell::new(false) });
                 (self.start)(Rc::downgrade(&new), self.log_bytes);
                 let earlier = self.by_log.borrow_mut().insert(id, Rc::clone(&new));
-                // Requests that wait there get an error, and are sent again.
+                // Requests that wait at the earlier coordinator get an error, and clients send them again.
                 if let Some(earlier) = earlier {
                     earlier.coordinator.end();
                 }
@@ -118,7 +118,7 @@ impl<T: Coordinator> Coordinators<T> {
         loop {
             let changed = started.coordinator.log().changed();
             if let Some(loaded) = started.loaded.get() {
-                // Another one may have replaced it meanwhile, and ended it.
+                // Another coordinator may have replaced and ended this one meanwhile.
                 if !started.coordinator.log().is_current() {
                     return Err(ErrorKind::NotCoordinator);
                 }
@@ -128,7 +128,7 @@ impl<T: Coordinator> Coordinators<T> {
         }
     }
 
-    /// Starts the coordinators that no client has asked for, forever. They may have something to do.
+    /// Runs forever, and starts the coordinators that no client has asked for. They may have periodic work.
     pub async fn start_all(&self) {
         loop {
             for id in logs_on(&self.shard, T::TOPIC) {
@@ -152,7 +152,7 @@ impl<T: Coordinator> Coordinators<T> {
     }
 }
 
-/// The records of the logs have Kafka's strings. A longer name could not be read from them again.
+/// Whether a name is valid. The logs store Kafka's strings, so a longer name could not be read back.
 pub(crate) fn is_valid(name: &str) -> bool {
     (1..=MAX_STRING_BYTES).contains(&name.len())
 }
@@ -190,7 +190,7 @@ pub async fn create_logs(shard: &Shard, topic: &'static str) {
     }
 }
 
-/// Reads the log, and then looks after its state while this node leads the log.
+/// Reads the log, and then runs the coordinator's periodic work while this node leads the log.
 async fn run<T: Coordinator>(started: Weak<Started<T>>, log_bytes: usize) {
     let Some(this) = started.upgrade() else { return };
     let loaded = this.coordinator.log().read(|record| this.coordinator.restore(record)).await;

@@ -15,15 +15,15 @@ pub trait Coordinator: 'static {
     /// The error for a request without a valid name.
     const UNNAMED: ErrorKind;
 
-    /// No record was read yet.
+    /// Creates a coordinator that has read no record yet.
     fn new(log: StateLog) -> Self;
     fn log(&self) -> &StateLog;
     /// Reads the next record of the log. Returns false if it does not know this kind of record.
     fn restore(&self, record: &Record<'_>) -> bool;
-    /// Everything that is known.
+    /// The whole state, as records for a snapshot.
     fn state(&self) -> Vec<StateRecord>;
-    /// Does what is due.
+    /// Runs the periodic work that is due.
     fn tick(self: &Rc<Self>) -> impl Future<Output = ()>;
-    /// Another node has the log now. Clients that wait for an answer must learn that.
+    /// Ends the coordinator, because another node leads the log now. Waiting clients must get an error.
     fn end(&self);
 }

@@ -2,7 +2,7 @@
 
 use ringlog_kafka::Uuid;
 
-/// The upper half of all ids. Kafka has reserved those in which it is zero.
+/// The upper half of all ids. Kafka has reserved the ids whose upper half is zero.
 const UPPER: u64 = u64::from_be_bytes(*b"ringlog1");
 
 /// The UUID of a topic.

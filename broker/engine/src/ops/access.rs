@@ -105,7 +105,7 @@ subjects! {
     GroupOffset => |offset| &offset.topic;
 }
 
-/// A refusal by the ACLs. The client does not learn which ACL says so, or whether the resource exists.
+/// A refusal by the ACLs. The client does not learn which ACL refused it, or whether the resource exists.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{1}")]
 pub struct Denied(ResourceKind, String);
@@ -190,8 +190,8 @@ pub(super) fn decide<'a>(
     }
 }
 
-/// What the ACLs say. There is no room for one for each device of MQTT. So a level of its topic that equals
-/// the user's name is also tried as `%u`, and an ACL that denies any of these names wins.
+/// Decides by the ACLs. There is no room for one ACL for each MQTT device. So a level of an MQTT topic that
+/// equals the user's name is also tried as `%u`, and an ACL that denies any of these names wins.
 fn by_rules<'a>(
     rules: &'a Rules,
     caller: &Caller,
@@ -205,7 +205,7 @@ fn by_rules<'a>(
         return decide(resource.1);
     };
     if topic.contains(OWN_NAME) {
-        // Such a name would match the ACLs that are meant for the own topics of each user.
+        // A literal `%u` would match the ACLs that are meant for each user's own topics.
         return Decision::NoMatch;
     }
     let levels = Vec::from_iter(topic.split('/'));
@@ -236,7 +236,7 @@ pub fn allows<A: Action, T: Subject>(shard: &Shard, caller: &Caller, subject: T)
     may.then_some(Allowed(subject, PhantomData))
 }
 
-/// Whether [`allows`] has a proof for this name.
+/// Whether [`allows`] allows the action for this name.
 pub fn may<A: Action>(shard: &Shard, caller: &Caller, name: &str) -> bool {
     allows::<A, _>(shard, caller, name).is_some()
 }
@@ -253,7 +253,7 @@ pub fn check<A: Action, T: Subject>(
     }
 }
 
-/// Whether an ACL denies a client something. That counts also where it needs no ACL that allows it.
+/// Whether an ACL explicitly denies the action. That counts even where no allowing ACL is needed.
 pub fn is_denied<A: Action>(shard: &Shard, caller: &Caller, name: &str) -> bool {
     let access = shard.security().access();
     matches!(
@@ -309,7 +309,7 @@ pub(super) fn may_write_any(shard: &Shard, caller: &Caller) -> bool {
     let access = shard.security().access();
     let mut own =
         access.rules.iter().filter(|rule| rule.principal == "User:*" || caller.principal.is(&rule.principal));
-    // No topic has a space in its name, so only ACLs for many topics decide about such a name.
+    // No topic has a space in its name, so only wildcard and prefix ACLs match such a name.
     may_write(" ")
         || own.any(|rule| {
             may_write(&rule.name)
@@ -326,7 +326,7 @@ pub(super) struct PartitionPermissions {
 }
 
 impl PartitionPermissions {
-    /// For a partition of this topic.
+    /// Creates the cached permissions for a partition of this topic.
     pub fn new(topic: Arc<Topic>) -> PartitionPermissions {
         PartitionPermissions { topic, allowed: Cell::default() }
     }

@@ -28,7 +28,7 @@ impl HasKind for NotChanged {
 }
 
 impl NotChanged {
-    /// The request is wrong.
+    /// The error for an invalid request.
     pub fn invalid(why: impl ToString) -> NotChanged {
         NotChanged(ErrorKind::InvalidAccess, why.to_string())
     }
@@ -107,7 +107,7 @@ pub fn check_change(shard: &Shard, caller: &Caller, (text, value): &Change) -> R
         }
         _ => {
             Access::read(value.iter().map(|value| (text, value))).map_err(NotChanged::invalid)?;
-            // A program that has set its ACLs up with an earlier version may do so again.
+            // A stored ACL is not checked: a program that created it with an earlier version may resend it.
             let is_stored = |rule: &Rule| security.access().rules.contains(rule);
             if let (Key::Rule(rule), Some(_)) = (&key, value)
                 && !is_stored(rule)

@@ -32,7 +32,7 @@ pub struct Stored {
 
 type Outcome = Result<Stored, AckError>;
 
-/// The acknowledgement of a batch that is in the log. It may still have to come.
+/// The acknowledgement of a batch that is in the log. It may not have arrived yet.
 pub enum StoredLater {
     /// This core owns the partition.
     Here(Rc<Acked>),
@@ -89,7 +89,7 @@ pub async fn acknowledged(stored: StoredLater) -> Result<Stored, ProduceError> {
     stored.recv().await.ok_or(ProduceError::Stopping)?.map_err(ProduceError::from)
 }
 
-/// Passes an acknowledgement on.
+/// The sink that passes the acknowledgement of one batch to the task that waits for it.
 #[derive(Default)]
 pub struct Acked {
     outcome: RefCell<Option<Outcome>>,
@@ -200,7 +200,7 @@ async fn append_in_epoch(
     Ok(stored)
 }
 
-/// Appends the end of a transaction. `marker` is asked again each time after waiting for room.
+/// Appends the end of a transaction. `marker` is called again after each wait for room.
 pub(crate) async fn append_marker(
     shard: &Shard,
     partition: &Rc<Partition>,

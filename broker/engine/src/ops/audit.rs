@@ -33,7 +33,7 @@ struct Line<'a> {
     record: &'a Record,
 }
 
-/// Writes for as long as the core runs. A batch whose outcome is unknown is written again.
+/// Writes audit records for as long as the core runs. A batch whose outcome is unknown is written again.
 #[boxed]
 pub async fn write(shard: Rc<Shard>) {
     loop {
@@ -48,7 +48,7 @@ pub async fn write(shard: Rc<Shard>) {
             let (batch, mut failures) = (batch.finish_plain(), 0_u64);
             while let Err(error) = store(&shard, batch.clone()).await {
                 failures += 1;
-                // A new topic, or one whose leader has failed, needs a moment.
+                // Early failures get no warning: a new topic, or a failover, needs a moment.
                 if failures == 20 {
                     tracing::warn!(%error, "audit records cannot be written; the broker tries again");
                 }

@@ -1,4 +1,4 @@
-//! What readers have left to read, wherever their partitions are led. Any core may call this.
+//! Finds the backlogs of readers, on whichever nodes lead their partitions. Any core may call this.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -16,8 +16,8 @@ use ringlog_storage::PartitionId;
 
 use crate::shard::state::Shard;
 
-/// The backlogs of these readers by partition and offset, where the leader answers. `None`: the node is
-/// stopping.
+/// The backlogs of these readers by partition and offset, for the partitions whose leader answers. `None`:
+/// the node is stopping.
 pub async fn find(
     _: ByBroker,
     cores: &Cores,
@@ -44,7 +44,7 @@ pub async fn find(
     Some(all)
 }
 
-/// The high watermarks of these partitions, where the leader answers.
+/// The high watermarks of those partitions whose leader answers.
 pub async fn ends(
     _: ByBroker,
     shard: &Shard,

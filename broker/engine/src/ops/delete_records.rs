@@ -1,4 +1,4 @@
-//! Lets partitions begin at a later offset.
+//! Deletes old records by moving the start offset of partitions forward.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -73,7 +73,7 @@ async fn delete_here(shard: Rc<Shard>, wanted: Vec<Wanted>) -> Vec<Result<i64, E
     checked.into_iter().map(|checked| checked.and_then(start)).collect()
 }
 
-/// The partition, and where it is to begin.
+/// Finds the partition, and checks its new start offset.
 fn new_start(shard: &Shard, (id, before): Wanted) -> Result<(Rc<Partition>, i64), ErrorKind> {
     let partition = led(ByBroker, shard, *id)?;
     if shard.topics().borrow().find(id.topic).is_some_and(|topic| is_only_compacted(&topic.config)) {

@@ -16,7 +16,7 @@ use crate::shard::acks::AckError;
 
 macro_rules! kinds {
     ($($name:ident = $words:literal;)*) => {
-        /// What went wrong. It decides what a client does next.
+        /// The kind of an error. It decides what a client does next.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
         pub enum ErrorKind {
             $(#[error($words)] $name,)*

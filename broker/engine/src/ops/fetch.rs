@@ -44,7 +44,7 @@ impl Fetch {
     }
 }
 
-/// Reads from memory. `None` if the batches are not in memory, or not enough bytes are there.
+/// Reads from memory. `None` if the batches are not in memory, or there are too few bytes.
 pub fn try_fetch(shard: &Shard, partition: &AllowedPartition<to::Consume>, args: &Fetch) -> Option<Fetched> {
     let partition = partition.log();
     let read = partition.try_read_tail(args.offset, args.max_bytes)?;

@@ -11,7 +11,7 @@ use crate::shard::state::Shard;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Run {
     pub node: u32,
-    /// The number of the start.
+    /// The node's generation, which grows at each start.
     pub start: u64,
 }
 

@@ -1,4 +1,4 @@
-//! What is wrong with which node. This module runs on the controller's shard.
+//! Describes the health of the nodes. This module runs on the controller's shard.
 
 use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::security::caller::Caller;
@@ -11,7 +11,7 @@ use super::access::{Allowed, may};
 use super::permissions::to;
 use crate::shard::state::Shard;
 
-/// What this node knows. It hears the symptoms of the voters also without a quorum.
+/// The health of the nodes, as this node knows it. It gets the symptoms of the voters even without a quorum.
 #[boxed]
 pub async fn describe(
     shard: &Shard,
@@ -49,7 +49,8 @@ pub async fn describe(
     }
 }
 
-/// Leaves out the names of topics that a client may not describe. Symptoms are texts of other nodes.
+/// Leaves out the names of topics that a client may not describe. It searches the text, because other nodes
+/// report their symptoms only as text.
 pub fn without_hidden_topics(text: &str, may_see: impl Fn(&str) -> bool) -> String {
     let names = text.split("topic `").skip(1).filter_map(|rest| Some(rest.split_once('`')?.0));
     let hide = |shown: String, name| shown.replace(&format!("`{name}`"), "(hidden)");

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - Only this file writes to an imported topic, and it writes to no other.
 //! - A batch is appended only if its records can be read, and its transaction can be stored in a checkpoint.
-//!   Sequence numbers, times and sizes were the business of its first leader.
+//!   The leader at the source has already checked sequence numbers, times and sizes.
 //!
 //! Tested by `a_mirror_has_the_batches_of_its_source_and_refuses_producers`.
 
@@ -22,7 +22,7 @@ use super::produce::{ProduceError, admit, replicate};
 use super::record_checks::{Check, Unreadable, check_here, check_on_worker, on_worker};
 use crate::shard::state::Shard;
 
-/// The most offsets of one batch without records.
+/// The most offsets that one empty batch can cover.
 const FILLED_AT_ONCE: i64 = i32::MAX as i64;
 
 /// Why a batch was not imported.
@@ -65,8 +65,8 @@ impl Importer {
         if is_current { Ok(()) } else { Err(NotAdmitted::NotLeader.into()) }
     }
 
-    /// Appends a batch that begins at the end of the log, unless `is_wanted` says no at that moment. It does
-    /// not wait for the commit.
+    /// Appends a batch that begins at the end of the log, unless `is_wanted` returns false at that moment. It
+    /// does not wait for the commit.
     pub async fn append(
         &self,
         header: &BatchHeader,
@@ -84,7 +84,7 @@ impl Importer {
         Ok(())
     }
 
-    /// Takes the offsets from the end of the log on, without any record. Logs have no gaps.
+    /// Fills the offsets from the end of the log up to `until` with empty batches, because logs have no gaps.
     pub async fn fill(
         &self,
         mut from: i64,

@@ -11,14 +11,14 @@ use ringlog_broker_base::limits::{READ_ELSEWHERE_FOR, READ_HERE_FOR};
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, now};
 
-/// When a client was last sent away.
+/// The time at which a client was last refused, so that it would look for a newer leader.
 #[derive(Default)]
 pub struct LastResort {
     sent_away_at: Cell<Option<Instant>>,
 }
 
 impl LastResort {
-    /// Whether the client may read here. If not, it is sent away.
+    /// Whether the client has looked for a newer leader for long enough, and may read here.
     pub fn is_reached(&self) -> bool {
         let tried_for = self.sent_away_at.get().map(|at| now() - at);
         match tried_for.filter(|tried_for| *tried_for < READ_ELSEWHERE_FOR + READ_HERE_FOR) {
@@ -34,7 +34,7 @@ impl LastResort {
         }
     }
 
-    /// Sends the client away again, because it wants more than to read.
+    /// Starts the time of refusal again, because the client wants to do more than read.
     pub fn send_away(&self) {
         self.sent_away_at.set(Some(now()));
     }

@@ -22,7 +22,7 @@ pub struct Layout<'a> {
 }
 
 impl Layout<'_> {
-    /// `None`: the node belongs to no cluster.
+    /// The layout as this shard knows it. `None`: the node belongs to no cluster.
     pub fn of(shard: &Shard) -> Option<Layout<'_>> {
         shard.replicas().map(|replicas| Layout { replicas, cluster: replicas.cluster() })
     }
@@ -60,7 +60,7 @@ impl Layout<'_> {
         self.cluster.preferred_leader(partition)
     }
 
-    /// The number of replicas of a new topic that does not name it.
+    /// The number of replicas of a new topic whose request names none.
     pub fn default_replicas(&self) -> usize {
         default_replicas(&self.cluster)
     }

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - A follower serves only what its leader has reported as committed, so its readers get what they would get
 //!   at the leader.
-//! - Only the leader says that an offset is out of range. A follower sends such a reader away.
+//! - Only the leader reports that an offset is out of range. A follower sends such a reader to the leader.
 //!
 //! Tested by `a_consumer_reads_in_its_rack_and_gets_each_record_at_once` and
 //! `a_follower_compares_the_epoch_of_the_metadata_and_resets_no_consumer`.
@@ -18,8 +18,8 @@ use ringlog_storage::PartitionId;
 use super::partitions::LedPartition;
 use crate::shard::state::Shard;
 
-/// The in-sync replica at which a client in this rack is to read, by this core's metadata. The leader comes
-/// first; several followers share the partitions.
+/// The in-sync replica at which a client in this rack should read, according to this core's metadata. The
+/// leader is preferred. Several followers in the rack divide the partitions among them.
 pub fn replica_in(shard: &Shard, caller: &Caller, id: PartitionId, rack: &str) -> Option<NodeId> {
     let (cluster, listener) = (shard.replicas()?.cluster(), caller.listener.key());
     let known = cluster

@@ -1,4 +1,4 @@
-//! The offset that a position means now.
+//! Converts a position, such as a time or an end of the log, to an offset.
 
 use ringlog_protocol::codec::first_since;
 use ringlog_protocol::limits::MAX_DECOMPRESSED_BYTES;
@@ -36,7 +36,7 @@ pub(crate) async fn first_record_since(
         let limit = MAX_DECOMPRESSED_BYTES;
         let found = on_worker(batch, move |batch| first_since(batch, from, time_ms, limit)).await;
         match found.map_err(|reason| ReadError::Corrupt { offset: from, reason })? {
-            // The log begins inside of this batch, after its records with such times.
+            // The matching records of this batch are before the start offset of the log.
             None => from = read.next_offset,
             found => return Ok(found),
         }
@@ -47,7 +47,7 @@ pub(crate) async fn first_record_since(
 #[boxed]
 pub(crate) async fn newest_record(partition: &Partition) -> Result<Option<(i64, i64)>, ReadError> {
     let Some(mut newest) = first_record_since(partition, 0).await? else { return Ok(None) };
-    // There is no record from this time on.
+    // The earliest time that is known to be later than all records.
     let mut none_since = None;
     let mut step = 1_i64;
     loop {

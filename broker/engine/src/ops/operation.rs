@@ -19,7 +19,7 @@ use super::health::without_hidden_topics;
 use super::permissions::to;
 use crate::shard::state::Shard;
 
-/// The newest state.
+/// The newest settings, racks and moves of the cluster.
 #[boxed]
 pub async fn describe(
     shard: &Shard,

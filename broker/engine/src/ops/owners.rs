@@ -61,7 +61,8 @@ pub fn log_of(shard: &Shard, topic: &str, name: &str) -> Result<(u32, PartitionI
     locate(shard, topic, partition_of(name, count) as i32).map_err(|_| ErrorKind::NotCoordinator)
 }
 
-/// Whether the topic with this id was deleted. A node may only not know a new one yet.
+/// Whether the topic with this id was deleted. An unknown id is not enough: it may belong to a new topic that
+/// this node does not know yet.
 pub(crate) fn is_deleted(shard: &Shard, topic: u64) -> bool {
     let is_known = shard.topics().borrow().find(topic).is_some();
     let was_created = shard.replicas().is_none_or(|replicas| {

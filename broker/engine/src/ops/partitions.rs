@@ -1,4 +1,4 @@
-//! Partitions as handlers have them: with the proof of a permission, and without a way to their records.
+//! Partitions as handlers see them: with the proof of a permission, and no direct access to their records.
 
 use std::cell::Ref;
 use std::rc::Rc;
@@ -220,7 +220,7 @@ impl Reader {
         self.followed.is_some()
     }
 
-    /// Whether that follower is out of sync now, or has another leader, who may have cut its log.
+    /// Whether the client's follower is now out of sync, or has a new leader that may have cut its log.
     #[inline]
     pub(crate) fn must_leave(&self, shard: &Shard) -> bool {
         let epoch_now = || shard.replicas()?.followed(self.partition.id()).map(|(_, epoch)| epoch);

@@ -1,4 +1,5 @@
-//! The table of permissions: which ACL each action of a client needs. They are those of Kafka.
+//! The table of permissions: which ACL each action of a client needs. The required ACLs are the same as in
+//! Kafka.
 //!
 //! An operation names its action in the type of an argument, such as `Allowed<to::DeleteTopic, String>`. Only
 //! `access.rs` makes such a value.
@@ -48,7 +49,7 @@ table! {
     GetProducerId:         IdempotentWrite on Cluster;
 
     // Topics.
-    /// See its name, its partitions, their replicas and their offsets.
+    /// See a topic's name, its partitions, their replicas and their offsets.
     DescribeTopic:         Describe on Topic;
     CreateTopic:           Create on Topic or Create on Cluster;
     DeleteTopic:           Delete on Topic;
@@ -62,17 +63,17 @@ table! {
     /// Commit or delete a group's offset in this topic.
     CommitOffset:          Read on Topic;
     ListGroup:             Describe on Group or Describe on Cluster;
-    /// Also find its coordinator, and read its offsets.
+    /// Describe a group, find its coordinator, and read its offsets.
     DescribeGroup:         Describe on Group;
-    /// Also delete some of its offsets.
+    /// Delete a group, or some of its offsets.
     DeleteGroup:           Delete on Group;
     DescribeGroupConfigs:  DescribeConfigs on Group;
     AlterGroupConfigs:     AlterConfigs on Group;
 
     // Transactions.
-    /// Also produce as a named producer with this name.
+    /// Use a transactional id, or produce as a named producer with this name.
     UseTransaction:        Write on TransactionalId;
-    /// Also find its coordinator, and see it in lists.
+    /// Describe a transaction, find its coordinator, and see it in lists.
     DescribeTransaction:   Describe on TransactionalId;
     /// End the transaction of any producer in any partition.
     EndAnyTransaction:     Alter on Cluster or ClusterAction on Cluster;

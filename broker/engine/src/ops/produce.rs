@@ -3,7 +3,7 @@
 //! Invariants:
 //! - A batch is appended only after its header, its records and its timestamps are checked. The checks read
 //!   the same bytes that are appended.
-//! - Only coordinators write to their logs. A record of a client would count there at the next start.
+//! - Only coordinators write to their logs. A client's record there would be read as state at the next start.
 //!
 //! Tested by `a_batch_that_nobody_could_read_is_refused_and_the_connection_goes_on`,
 //! `a_record_that_is_too_new_or_too_old_is_refused_and_nothing_is_appended` and
@@ -34,9 +34,9 @@ use crate::shard::state::Shard;
 
 /// A batch, by where its bytes are.
 pub enum Batch<'a> {
-    /// In a receive buffer. The log copies it.
+    /// The batch is in a receive buffer. The log copies it.
     Received(&'a [u8]),
-    /// In memory of its own, after room for the envelope. The log may keep this memory.
+    /// The batch has its own memory, after room for the envelope. The log may keep this memory.
     Owned(&'a mut BytesMut),
 }
 
@@ -47,7 +47,7 @@ pub struct Checks {
     pub largest_timestamp: bool,
     /// Timestamps in the future have Kafka's default limit, if the topic sets none.
     pub future_timestamps: bool,
-    /// A gap in the sequence numbers is a passing error if this node has just refused batches.
+    /// A gap in the sequence numbers is a retriable error if this node has just refused batches.
     pub passing_gaps: bool,
     /// The records were accepted when they were scheduled, so the topic's limits do not apply again.
     pub was_scheduled: bool,
@@ -97,7 +97,7 @@ pub enum ProduceError {
     /// Another node leads the partition, or too few replicas are in sync.
     #[error(transparent)]
     NotAdmitted(#[from] NotAdmitted),
-    /// Batches before it are missing here, but a replica may have them, or this node has just refused them.
+    /// Earlier batches are missing here, but a replica may have them, or this node has just refused them.
     #[error("this node has just begun to serve the partition, and may lack earlier batches; send it again")]
     NewLeader,
     /// The batch is not the next one of its producer.
@@ -106,7 +106,7 @@ pub enum ProduceError {
     /// The batch's records cannot be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    /// The batch is the first of a transaction, which may not have the partition.
+    /// The batch is the first of a transaction, and the transaction may not include this partition.
     #[error("the batch belongs to a transaction that does not have this partition; begin a new one")]
     NotInTransaction,
     /// The batch is not a part of the transaction that its producer has open.
@@ -115,10 +115,10 @@ pub enum ProduceError {
     /// The topic keeps the newest record of each key, and a record has none.
     #[error("a record has no key, and the topic is compacted (`cleanup.policy`); nothing was appended")]
     NoKey,
-    /// The topic has the logs of coordinators.
+    /// The topic stores the logs of coordinators.
     #[error("the topic belongs to the broker, which alone writes to it; `ringlog group` changes groups")]
     Internal,
-    /// The topic has the offsets of another cluster.
+    /// A mirror writes to the topic, with the offsets of another cluster.
     #[error("a mirror writes to this topic, so nothing was appended; `ringlog mirror promote` ends that")]
     Mirrored,
     /// The batch is conditional, and the log does not end at its base offset.
@@ -129,18 +129,18 @@ pub enum ProduceError {
         /// The end of the log.
         end: i64,
     },
-    /// The batch states another largest timestamp than that of its records.
+    /// The largest timestamp in the batch's header differs from that of its records.
     #[error("no record has the largest timestamp that the batch states; nothing was appended")]
     OtherLargest,
-    /// The producer's name has had all epochs in the partition.
+    /// The named producer has used up all its epochs in the partition.
     #[error("this name was used too often in the partition; choose another one")]
     UsedUp,
-    /// The core has the most scheduled records.
+    /// The core has reached its limit of scheduled records.
     #[error(
         "at most {MAX_SCHEDULED_RECORDS} records can wait for their due time on one core; nothing was appended"
     )]
     ScheduleFull,
-    /// The broker must be able to take single records out of a scheduled batch.
+    /// A scheduled batch is compressed or transactional, so the broker could not move its records one by one.
     #[error("a scheduled record cannot be compressed, or be a part of a transaction")]
     NotPlain,
     /// The batch was appended, and then not acknowledged.
@@ -234,7 +234,7 @@ pub fn check_for_transaction(shard: &Shard, partition: &LedPartition) -> Result<
 #[inline]
 pub(super) fn admit(shard: &Shard, partition: &Partition) -> Result<(), ProduceError> {
     match shard.replicas() {
-        // Other nodes lead now. Clients must look for them, and not wait until this one runs again.
+        // Other nodes lead now. Clients must go there, and not wait for this node to restart.
         Some(_) if shard.is_stopping() => Err(NotAdmitted::NotLeader.into()),
         _ if shard.is_stopping() => Err(ProduceError::Stopping),
         Some(replicas) => {
@@ -323,7 +323,8 @@ fn check_of(partition: &Partition, checks: Checks) -> Check {
     Check { topic: partition.id().topic, limit: config.max_decompressed_bytes, schema_demand }
 }
 
-/// A batch belongs to the open transaction of its producer, begins one that has the partition, or neither.
+/// Checks a batch against the transaction of its producer. The batch must belong to the open transaction,
+/// begin one that includes the partition, or be outside of any transaction.
 #[inline]
 fn check_transaction(
     partition: &Partition,
@@ -338,8 +339,8 @@ fn check_transaction(
     }
 }
 
-/// Whether a batch with a wrong sequence number may be right later. If librdkafka learns of a gap, it sends
-/// all its open batches again in a new epoch, and those that are in a log already are duplicated.
+/// Whether a batch with a wrong sequence number may be accepted later. If librdkafka learns of a gap, it
+/// sends all its open batches again in a new epoch, and those that are in a log already are duplicated.
 fn may_pass(shard: &Shard, partition: &Partition, error: &SequenceError, checks: Checks) -> bool {
     let Some(replicas) = shard.replicas() else { return false };
     let is_gap = matches!(error, SequenceError::OutOfOrder { .. } | SequenceError::Unknown(_));
@@ -347,7 +348,7 @@ fn may_pass(shard: &Shard, partition: &Partition, error: &SequenceError, checks:
         || checks.passing_gaps && is_gap && replicas.has_just_refused(partition)
 }
 
-/// Checks what the topic wants of records. The header may get the broker's time.
+/// Checks the records against the topic's settings. The header may get the broker's time.
 #[inline]
 fn check_for_topic(
     partition: &Partition,
@@ -426,7 +427,7 @@ pub(super) fn replicate(shard: &Shard, partition: &Partition, appended: &Appende
     }
 }
 
-/// Answers for a batch that is in the log, now or when it is on stable storage.
+/// Acknowledges a batch that is in the log, now or when it is on stable storage.
 fn acknowledge(
     shard: &Shard,
     partition: &Rc<Partition>,

@@ -24,7 +24,7 @@ pub enum ReadFailure {
     /// The ACLs have changed while the client waited.
     #[error(transparent)]
     Denied(#[from] Denied),
-    /// Another node leads the partition. This one may be late, or lose its replica.
+    /// Another node leads the partition. This node's replica may lag, or be removed.
     #[error("this node does not lead the partition any more; read at its new leader")]
     NotLeader,
 }
@@ -48,7 +48,7 @@ impl ReadFailure {
                 reached("reader sent away from a damaged log");
                 ReadFailure::NotLeader
             }
-            // A consumer would reset its offset, which only the leader can know to be wrong.
+            // A consumer would reset its offset, but only the leader knows whether the offset is wrong.
             Some(_) if partition.role() == Role::Follows => ReadFailure::NotLeader,
             _ => error.into(),
         }
@@ -72,7 +72,7 @@ pub async fn read(
 
 /// As [`read`], with room for the batches in an outbox.
 ///
-/// Invariant: a read that waits for the object store has no room reserved. Some of those would fill the
+/// Invariant: a read that waits for the object store has no room reserved. Such reads could fill the
 /// outbox, and stop the whole connection. Tested by
 /// `readers_that_wait_for_the_store_delay_no_other_request_of_their_connection`.
 pub(super) async fn read_for(
@@ -91,7 +91,7 @@ pub(super) async fn read_for(
     }
 }
 
-/// Reads from an offset that only the object store has. `None`: the batches are on their way.
+/// Reads from an offset that only the object store has. `None`: the batches are still being loaded.
 pub fn try_read_remote(
     shard: &Shard,
     partition: &AllowedPartition<to::Consume>,

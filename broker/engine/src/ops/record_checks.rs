@@ -33,7 +33,7 @@ use crate::shard::state::Shard;
 static QUICK: Workers = Workers::new("check", QUICK_CHECKERS);
 static LONG: Workers = Workers::new("check-long", LONG_CHECKERS);
 
-/// What a topic wants of the records of a batch.
+/// The requirements of a topic for the records of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Check {
     pub(super) topic: u64,

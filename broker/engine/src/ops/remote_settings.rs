@@ -14,7 +14,7 @@ use super::owners::named;
 use crate::shard::entries::{Entry, Keys, Table};
 use crate::shard::state::Shard;
 
-/// What the checks need of the entry of the object store.
+/// The fields of the object store's entry that the checks need.
 struct StoreMode {
     is_off: bool,
 }

@@ -46,7 +46,7 @@ pub enum SchemaError {
         "a batch may have at most {MAX_SCHEMA_IDS_IN_A_BATCH} different schema ids; nothing of it was appended"
     )]
     TooMany,
-    /// An operator has forgotten a flag. Producers must not drop their records for that.
+    /// The node was started without a registry. Producers must not drop their records because of that.
     #[error("the topic demands schema ids, and node {0} {NO_REGISTRY}")]
     NoRegistry(u32),
     /// The check did not finish.
@@ -55,7 +55,7 @@ pub enum SchemaError {
 }
 
 impl SchemaError {
-    /// The record that is the reason.
+    /// The index of the record that caused the error.
     pub fn record(&self) -> Option<i32> {
         match self {
             SchemaError::NoId { record, .. } | SchemaError::OtherSubject { record, .. } => Some(*record),

@@ -77,8 +77,8 @@ pub async fn seek(
     })
 }
 
-/// The last epoch up to this one that the log has, and the offset where the next one begins. A leader that
-/// has written nothing is not in the log, so the asked epoch may be returned without a batch.
+/// The last epoch in the log that is not after `epoch`, and the offset where the next one begins. A leader
+/// that has written nothing is not in the log, so the asked epoch may be returned without a batch.
 #[boxed]
 pub async fn end_of_epoch(
     shard: &Shard,

@@ -36,8 +36,8 @@ const READ_BYTES: usize = 1 << 20;
 /// The most bytes of records in one batch.
 pub const BATCH_BYTES: usize = 256 << 10;
 
-/// If a log has more unknown records than that, it is not shortened. A user's topic of an early version may
-/// have the name of such a log.
+/// If a log has more bytes of unknown records than this, it is not shortened. It may be a user's topic from
+/// an early version that has the name of such a log.
 const UNKNOWN_BYTES: usize = 1 << 20;
 
 /// A key and its value. A tombstone (no value) deletes the key.
@@ -60,7 +60,7 @@ pub struct StateLog {
     writes: Cell<usize>,
     /// This channel is closed when the last call of [`StateLog::write`] has returned.
     last_write: Cell<Option<oneshot::Receiver<()>>>,
-    /// A snapshot is written, so other writes wait.
+    /// A snapshot is being written, so other writes wait.
     is_in_snapshot: Cell<bool>,
     /// Bytes of the last snapshot, and bytes that were written since.
     written: Cell<(usize, usize)>,
@@ -243,7 +243,7 @@ impl StateLog {
     async fn append_now(&self, records: Vec<StateRecord>) -> Result<Appended<'_>, ErrorKind> {
         self.writes.set(self.writes.get() + 1);
         let mut appended = Appended { log: self, batches: Vec::new(), bytes: 0 };
-        // If another node has led the log since, what this coordinator knows is old.
+        // If another node has led the log since, this coordinator's state is stale.
         if !self.is_current() {
             return Err(ErrorKind::NotCoordinator);
         }
@@ -270,11 +270,11 @@ impl StateLog {
         Ok(appended)
     }
 
-    /// Writes the whole state again when the log has `most` bytes more than twice that, and lets the log
-    /// begin there.
+    /// Writes a snapshot of the whole state, and starts the log there. That happens when the bytes written
+    /// since the last snapshot exceed twice its size plus `most`.
     pub async fn shorten(&self, most: usize, state: impl FnOnce() -> Vec<StateRecord>) {
         let (snapshot, later) = self.written.get();
-        // A snapshot would have to contain them.
+        // A snapshot would have to contain all unknown records.
         let keeps_all = self.unknown.borrow().bytes > UNKNOWN_BYTES;
         if later > most + 2 * snapshot && !keeps_all && !self.is_in_snapshot.replace(true) {
             // A write that is not durable yet could otherwise come before an older value.
@@ -306,7 +306,7 @@ impl StateLog {
 }
 
 impl Unknown {
-    /// Adds these records to those of a snapshot.
+    /// Appends the unknown records to the `known` records of a snapshot.
     fn after(&self, mut known: Vec<StateRecord>) -> Vec<StateRecord> {
         known.extend(self.records.iter().map(|(key, value)| (key.clone(), Some(value.clone()))));
         known
@@ -329,7 +329,7 @@ impl Unknown {
         };
         self.bytes -= before.map_or(0, |value| key.len() + value.len());
         if self.bytes > UNKNOWN_BYTES {
-            // The log is not shortened any more, so they need not be kept here too.
+            // The log is not shortened any more, so the unknown records need not stay in memory.
             self.records.clear();
         }
     }

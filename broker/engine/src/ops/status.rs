@@ -18,9 +18,9 @@ use super::permissions::to;
 use super::topics::FindError;
 use crate::shard::state::Shard;
 
-/// The newest state. Without a leader of the metadata quorum, that is unknown: then the result names none,
-/// and the nodes that this one hears are running. Every client may see the nodes, with their addresses for
-/// its `listener`.
+/// The newest state of the cluster. If the metadata quorum has no leader, that state is unknown: the result
+/// then names no leader, and shows the nodes that this one hears as running. Every client may see the nodes,
+/// with their addresses for its `listener`.
 #[boxed]
 pub async fn status(
     shard: &Shard,
@@ -43,7 +43,7 @@ pub async fn status(
     })
 }
 
-/// What a node has of the partitions.
+/// The number of partitions that a node leads, of its replicas, and of those that are out of sync.
 #[derive(Clone, Copy, Default)]
 struct Share {
     leads: u32,
@@ -117,7 +117,7 @@ fn replicas(cluster: &Cluster, topic: u64) -> Vec<PartitionReplicas> {
     partitions.collect()
 }
 
-/// A node without a cluster leads everything.
+/// The status of a node without a cluster, which leads all partitions.
 fn alone(shard: &Shard, listener: &str, partitions: u32) -> DescribeClusterReply {
     let node = shard.node().number;
     let leader_epoch = shard.store().leader_epoch();
@@ -156,7 +156,7 @@ pub struct QuorumStatus {
     pub epoch: i32,
     /// The offset after the last committed entry of the metadata log.
     pub high_watermark: i64,
-    /// All nodes follow that log, also those that do not vote.
+    /// All nodes, because nodes that do not vote follow the metadata log too.
     pub nodes: Vec<QuorumNode>,
 }
 

@@ -13,7 +13,7 @@ use ringlog_security::access::{Operation, Resource, SUBJECT_PREFIX};
 use super::access::{Denied, decide, deny};
 use crate::shard::state::Shard;
 
-/// `None`: nothing allows the operation, and no ACL denies it.
+/// Whether the ACLs allow the operation on a subject. `None`: nothing allows it, and no ACL denies it.
 fn verdict(shard: &Shard, caller: &Caller, operation: Operation, subject: &str) -> Option<bool> {
     let own = format!("{SUBJECT_PREFIX}{subject}");
     let topic = ["-key", "-value"].into_iter().find_map(|end| subject.strip_suffix(end));
@@ -41,8 +41,8 @@ pub fn may(shard: &Shard, caller: &Caller, operation: Operation, subject: &str) 
     })
 }
 
-/// Checks what a client has asked for: with a subject, or without one for the whole registry, which the ACLs
-/// of the cluster decide. A refusal gets an audit record.
+/// Checks a client's request for a subject. Without a subject, the request is for the whole registry, and the
+/// ACLs of the cluster decide. A refusal gets an audit record.
 pub fn check(
     shard: &Shard,
     caller: &Caller,

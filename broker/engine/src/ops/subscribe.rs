@@ -26,7 +26,7 @@ pub struct Cursor {
     /// The role of this node when the reader began.
     role: Role,
     next: i64,
-    /// Records of aborted transactions are left out, and those of open ones waited for.
+    /// Records of aborted transactions are left out, and the reader waits for open transactions to end.
     is_committed: bool,
 }
 

@@ -54,7 +54,7 @@ pub enum FindError {
     /// A restore writes to the topic.
     #[error("topic `{0}` is being restored; see `ringlog remote status`")]
     Restoring(String),
-    /// This node is the leader, and has no replica.
+    /// This node is the leader, but could not create its replica.
     #[error(
         "node {node} could not create its replica of partition {partition} of topic `{topic}`, and another node is to lead it; `ringlog cluster status` and the log of the node name the cause"
     )]
@@ -67,7 +67,7 @@ pub enum FindError {
     NoLeader {
         topic: String,
         partition: u32,
-        /// The nodes that have all its records.
+        /// The nodes that have all records of the partition.
         nodes: Vec<u32>,
     },
 }
@@ -136,8 +136,8 @@ pub async fn provide(
     named(shard, &name).ok_or(TopicError::Unknown(name))
 }
 
-/// Creates topics, on this node or in its cluster. Many take hardly longer than one. Returns the results in
-/// their order.
+/// Creates topics, on this node or in its cluster. Many topics take about as long as one. Returns the results
+/// in order.
 #[boxed]
 pub async fn create_all(
     shard: &Shard,
@@ -251,7 +251,7 @@ pub fn check_alteration(shard: &Shard, topic: &str, changes: &[SettingChange]) -
     schema_ids::check_settings(shard, topic, set).map_err(TopicError::Config)
 }
 
-/// Changes settings of different topics. Many take hardly longer than one. Returns the results in order.
+/// Changes settings of different topics. Many topics take about as long as one. Returns the results in order.
 #[boxed]
 pub async fn alter_all(
     shard: &Shard,
@@ -285,7 +285,7 @@ pub fn check_growth(shard: &Shard, wanted: &Allowed<to::AddPartitions, Growth>) 
     added_partitions(name, topic.partitions, partitions).map(drop)
 }
 
-/// Adds partitions to topics. Many take hardly longer than one. Returns the results in their order.
+/// Adds partitions to topics. Many topics take about as long as one. Returns the results in order.
 #[boxed]
 pub async fn grow_all(
     shard: &Shard,
@@ -299,7 +299,7 @@ pub async fn grow_all(
     merge(checked, mutate(shard, caller, ("alter", valid.iter().map(added).collect()), grow).await)
 }
 
-/// Deletes topics and all their records. Many take hardly longer than one. Returns the results in order.
+/// Deletes topics and all their records. Many topics take about as long as one. Returns the results in order.
 #[boxed]
 pub async fn delete_all(
     shard: &Shard,

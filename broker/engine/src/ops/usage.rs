@@ -18,7 +18,7 @@ use ringlog_storage::{Partition, PartitionId, Role};
 
 use crate::shard::state::Shard;
 
-/// A disk that hangs must not stop a core.
+/// The thread that reads the free disk space, so that a disk that hangs does not stop a core.
 static SPACE: Workers = Workers::new("space", 1);
 
 /// Two earlier values of a counter, the older one first.

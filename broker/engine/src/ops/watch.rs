@@ -17,7 +17,7 @@ use crate::shard::state::Shard;
 pub struct Watch {
     /// Partitions, each with the offset up to which its bytes are counted.
     pub ends: Vec<(PartitionId, i64)>,
-    /// The bytes that they must get together.
+    /// The bytes that these partitions must still get in total.
     pub missing: usize,
     /// Only committed records count.
     pub is_committed: bool,
@@ -26,11 +26,11 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Waits until the bytes are there, or a partition cannot be read here any more.
+    /// Waits until enough bytes have arrived, or a partition cannot be read here any more.
     pub async fn wait(mut self, shard: &Shard) {
         let (had_contact, mut notified) = (shard.has_contact(), Vec::with_capacity(self.ends.len()));
         while shard.has_contact() == had_contact && self.count(shard).is_some() {
-            // When all together have the bytes, one of them has its share.
+            // When the partitions have enough bytes in total, at least one of them has its equal share.
             let share = self.missing.div_ceil(self.ends.len().max(1));
             let grown =
                 |(id, end): &(PartitionId, i64)| Some(shard.store().partition(*id)?.grown(*end, share));

@@ -55,12 +55,12 @@ pub async fn create(
         shard.security().audit.changed(caller, "create", Resource::group(*group));
     }
     let outcomes = requests::run(shard, *group, &everywhere(shard, &[id], &Task::Begin)).await;
-    // One partition that cannot be written must not keep a worker from the others.
+    // One partition that cannot be written must not block a worker in the other partitions.
     let is_final = |error: &QueueError| is_new || error.0 == ErrorKind::UnknownGroup;
     outcomes.into_iter().filter_map(Result::err).find(is_final).map_or(Ok(()), Err)
 }
 
-/// Lets a topic take scheduled records.
+/// Enables scheduled records for a topic.
 #[boxed]
 pub async fn add_schedule(shard: &Shard, topic: Allowed<to::Produce, &str>) -> Result<(), QueueError> {
     add_schedule_logs(ByBroker, shard, topic_of_user(shard, *topic, "scheduled records").await?.id).await
@@ -85,7 +85,7 @@ pub(super) fn check_name(group: &str) -> Result<(), QueueError> {
     if is_valid(group) { Ok(()) } else { Err(QueueError::invalid(ErrorKind::InvalidGroupId.to_string())) }
 }
 
-/// A name is that of a consumer group, or that of queues.
+/// Refuses the name of a consumer group: one name cannot be used for both a consumer group and queues.
 pub async fn refuse_consumer_group<A: Action>(
     shard: &Shard,
     group: Allowed<A, &str>,
@@ -138,7 +138,7 @@ pub fn check_changes(
     Ok(())
 }
 
-/// Changes settings of a group. Its queues follow them when this returns.
+/// Changes settings of a group. Its queues use the new settings when this returns.
 #[boxed]
 pub async fn alter(
     shard: &Shard,
@@ -158,7 +158,7 @@ pub async fn alter(
     })
     .await?;
     shard.security().audit.changed(caller, "alter-configs", Resource::group(*group));
-    // A leader that does not answer follows when it has the change.
+    // A leader that does not answer applies the change when it gets it with the metadata.
     requests::run(shard, *group, &everywhere(shard, &topics_of(shard, *group), &Task::CountWorkers)).await;
     Ok(())
 }

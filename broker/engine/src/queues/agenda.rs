@@ -1,4 +1,4 @@
-//! What the queues of a partition ask of its task: updates to store, replies to send after that, dead
+//! The pending work for the task of a partition's queues: updates to store, replies to send after that, dead
 //! letters, and timers.
 
 use std::cell::{Cell, RefCell};
@@ -12,7 +12,7 @@ use super::error::QueueError;
 
 /// Waits until the outcomes of a request are on stable storage.
 pub trait SettleSink {
-    /// After an error, they may still be stored later.
+    /// Called with the result of the write. After an error, the outcomes may still be stored later.
     fn stored(self: Box<Self>, result: Result<(), &QueueError>);
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Agenda {
     pub open_on_core: Rc<Cell<usize>>,
 }
 
-/// The present time, for the machine.
+/// The current time, for the queue's state machine.
 pub(super) fn present() -> Now {
     Now { monotonic_ms: now().as_nanos() / 1_000_000, unix_ms: wall_clock_ms() }
 }

@@ -128,7 +128,7 @@ async fn describe(queue: &LiveQueue) -> Described {
     }
 }
 
-/// Makes records ready again. Returns the offsets at which the log has none for workers.
+/// Makes records ready again. Returns the offsets at which the log has no record for workers.
 async fn redrive(queue: &LiveQueue, offsets: Vec<i64>) -> Result<Vec<i64>, QueueError> {
     let mut is_found = Vec::new();
     for offset in &offsets {
@@ -138,7 +138,7 @@ async fn redrive(queue: &LiveQueue, offsets: Vec<i64>) -> Result<Vec<i64>, Queue
         is_found.push(found.is_some());
     }
     queue.stored().await?;
-    // Retention did not wait for them until now.
+    // Retention may have removed these records before the redrive was stored.
     let start = queue.records.log().start_offset();
     Ok(offsets
         .into_iter()

@@ -1,4 +1,4 @@
-//! The workers of a queue that count as its consumers, in the order in which they have joined.
+//! The workers of a queue that count as its consumers, in the order in which they joined.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -6,13 +6,13 @@ use std::time::Duration;
 use ringlog_queue::Worker;
 use ringlog_reactor::{Instant, now};
 
-/// The place of a worker among those of its queue.
+/// The role of a worker in its queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Consumer,
     /// The only consumer of the queue.
     Sole,
-    /// The worker takes records, and is no consumer.
+    /// The worker takes records, but does not count as a consumer.
     Guest,
 }
 
@@ -53,7 +53,7 @@ impl Consumers {
         self.all.borrow().len() as u32
     }
 
-    /// A client has used the queue.
+    /// Notes that a client has used the queue now.
     pub fn touch(&self) {
         self.last_used.set(now());
     }

@@ -24,8 +24,8 @@ use super::requests::{Done, Outcome, Task};
 use crate::ops::error::ErrorKind;
 use crate::shard::state::Shard;
 
-/// Gives a group a queue on each of these topics, unless it has one. It begins at the oldest record, so it
-/// skips no job if its start is never copied.
+/// Gives a group a queue on each of these topics, unless it has one. The queue begins at the oldest record,
+/// so it skips no job if its start is never copied.
 #[boxed]
 pub async fn create(_: ByBroker, shard: &Shard, group: &str, mut topics: Vec<u64>) -> Result<(), QueueError> {
     let present = topics_of(shard, group);

@@ -89,7 +89,7 @@ pub async fn delete(
             known.id == topic
                 && (known.config.contains_key(QUEUE_NAME) || mutant("delete-takes-foreign-topic"))
         };
-        // No task runs between these checks and the look-up of the name, which could find a later topic.
+        // No task runs between these checks and the deletion by name, so it cannot hit a newer topic.
         let is_current = home.quorum().is_none_or(|quorum| quorum.cluster().topics.contains_key(&topic));
         match is_current && named(&home, &name).is_some_and(is_own) {
             true => home.decider().delete_topics(&[name]).await.remove(0),
@@ -110,7 +110,7 @@ pub async fn delete(
     .await
 }
 
-/// The figures of a queue, over all its partitions. With `is_use`, its time without use begins again.
+/// The figures of a queue, over all its partitions. With `is_use`, its idle time is reset.
 #[boxed]
 pub async fn measure(
     shard: &Shard,
@@ -129,7 +129,7 @@ pub async fn measure(
     all.reduce(add).ok_or_else(|| QueueError::unknown(*group))
 }
 
-/// Makes the records done that no worker has, and returns their number.
+/// Marks all records that no worker holds as done, and returns their number.
 #[boxed]
 pub async fn purge(shard: &Shard, group: Allowed<to::UseGroup, &str>, topic: u64) -> Result<u64, QueueError> {
     let all = in_partitions(shard, *group, &everywhere(shard, &[topic], &Task::Purge)).await?;

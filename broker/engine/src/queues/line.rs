@@ -1,5 +1,5 @@
 //! The workers that wait for a record, in the order of their arrival. Only the first one watches the queue,
-//! so a record wakes one worker however many there are.
+//! so a new record wakes only one worker.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -10,7 +10,7 @@ use ringlog_reactor::Notify;
 #[derive(Default)]
 pub(super) struct Line(RefCell<VecDeque<(Worker, Notify)>>);
 
-/// The place of a worker. Dropping it leaves the line.
+/// A worker's place in the line. Dropping it removes the worker from the line.
 pub(super) struct Place<'a>(&'a Line, Worker);
 
 impl Line {
@@ -18,7 +18,7 @@ impl Line {
         self.0.borrow().is_empty()
     }
 
-    /// Waits until a worker is the first. `turn` is its own.
+    /// Waits until the worker is the first in the line. `turn` wakes the worker then.
     pub async fn first_place(&self, worker: Worker, turn: &Notify) -> Place<'_> {
         self.0.borrow_mut().push_back((worker, turn.clone()));
         let place = Place(self, worker);

@@ -1,4 +1,4 @@
-//! One queue in one partition, while this node leads it: the machine, and who waits for it.
+//! One queue in one partition, while this node leads it: the state machine, and the workers that wait for it.
 //!
 //! Invariant: after each change of the machine, the agenda has its update, its dead letters and its next
 //! tick. Only [`LiveQueue::change`] changes it. Tested by `a_job_whose_lock_expires_goes_to_another_worker`.
@@ -33,9 +33,9 @@ pub(super) struct LiveQueue {
     pub line: Line,
     pub workers: Cell<u32>,
     pub consumers: Consumers,
-    /// A task looks for records that have expired or are too many.
+    /// Whether a task is checking for records that have expired or exceed the queue's length limit.
     pub is_shedding: Cell<bool>,
-    /// The last record that the shedding task has looked at, and when that expires.
+    /// The last record that the shedding task has checked, and the time at which it expires.
     pub last_expiry: Cell<Option<(i64, Option<i64>)>>,
     /// Why workers have rejected records, until their dead letters are stored. A crash loses the reasons.
     pub reasons: RefCell<BTreeMap<i64, String>>,
@@ -47,7 +47,7 @@ pub(super) struct LiveQueue {
     pub stored_start: Cell<i64>,
     machine: RefCell<Queue>,
     config: RefCell<GroupConfig>,
-    /// The queue's time in the agenda.
+    /// The time of the queue's next tick in the agenda.
     timer: Cell<Option<u64>>,
     ended: RefCell<Option<Box<QueueError>>>,
 }
@@ -58,7 +58,7 @@ fn limits(config: &GroupConfig, lacks_memory: bool) -> Limits {
 }
 
 impl LiveQueue {
-    /// Begins with this state. Its first update is on the agenda.
+    /// Creates a queue with this state. Its first update goes on the agenda.
     pub fn new(
         (id, group): (u64, Arc<str>),
         config: GroupConfig,
@@ -103,7 +103,7 @@ impl LiveQueue {
         self.config.borrow()
     }
 
-    /// Takes other settings. False if they need a new machine, which reads the log again.
+    /// Applies new settings. Returns false if they need a new state machine, which reads the log again.
     pub fn configure(&self, config: &GroupConfig) -> bool {
         let reading = |config: &GroupConfig| (config.has_key_order, config.is_strict, config.reads_committed);
         let is_possible = reading(config) == reading(&self.config());
@@ -126,7 +126,7 @@ impl LiveQueue {
         if lag == 0 { None } else { self.records.log().time_at(start).await.filter(|ms| *ms >= 0) }
     }
 
-    /// Changes the machine, which knows the start of the log then.
+    /// Changes the state machine, after giving it the current limits and the start of the log.
     pub fn change<T>(&self, change: impl FnOnce(&mut Queue, Now) -> T) -> T {
         let (mut machine, now) = (self.machine.borrow_mut(), present());
         let before = machine.counts().open;
@@ -155,7 +155,7 @@ impl LiveQueue {
         result
     }
 
-    /// As [`LiveQueue::change`], if workers may have work afterwards.
+    /// As [`LiveQueue::change`], and wakes the workers, because they may have work afterwards.
     pub fn change_and_wake<T>(&self, change: impl FnOnce(&mut Queue, Now) -> T) -> T {
         self.changed.notify_all();
         self.change(change)

@@ -1,4 +1,4 @@
-//! The queues of one partition, and the task that writes their state log and keeps their time.
+//! The queues of one partition, and the task that writes their state log and runs their timers.
 //!
 //! Invariants:
 //! - A reply waits for a write that began after its outcome. A write that has failed is repeated before any
@@ -48,14 +48,14 @@ pub(super) struct PartitionQueues {
     /// The starts that a mirror has last given the queues, by their ids.
     pub copied_starts: RefCell<BTreeMap<u64, i64>>,
     agenda: Rc<Agenda>,
-    /// Only if the partition has a schedule log.
+    /// The scheduler, if the partition has a schedule log.
     scheduler: RefCell<Option<Rc<Scheduler>>>,
     schedule_added: Notify,
     has_ended: Cell<bool>,
 }
 
 impl PartitionQueues {
-    /// Reads the state log, and goes on with the queues that it has.
+    /// Reads the state log, and resumes the queues that are stored in it.
     pub async fn load(
         shard: &Rc<Shard>,
         id: PartitionId,
@@ -114,8 +114,8 @@ impl PartitionQueues {
         self.schedule_added.notify_all();
     }
 
-    /// Begins, changes or ends the queue of a group as the metadata says. Without a group, all queues and
-    /// the schedule.
+    /// Begins, changes or ends the queue of a group to match the metadata. Without a group, it does that for
+    /// all queues and for the schedule.
     pub async fn follow(&self, group: Option<Arc<str>>) {
         let (shard, id) = (self.state_log.shard(), self.log.id());
         if let Some(log) =
@@ -137,7 +137,7 @@ impl PartitionQueues {
         }
         let on_topic = || Vec::from_iter(shard.groups().borrow().on_topic(id.topic).cloned());
         for group in group.map_or_else(on_topic, |group| vec![group]) {
-            // If it cannot begin now, the first worker tries again.
+            // If the queue cannot begin now, the first worker tries again.
             let _ = self.queue(&group).await;
         }
     }
@@ -159,7 +159,7 @@ impl PartitionQueues {
         queue
     }
 
-    /// The queue of a group, with the settings that the metadata has now. A new one begins.
+    /// The queue of a group, with the settings that the metadata has now. This starts the queue if it is new.
     pub async fn queue(&self, group: &str) -> Result<Rc<LiveQueue>, QueueError> {
         let mut found_start = None;
         loop {
@@ -301,8 +301,8 @@ impl PartitionQueues {
         }
     }
 
-    /// Lets retention remove what the queues of `retention.queues` have done. One that does not exist has
-    /// done nothing.
+    /// Lets retention remove only the records that all queues of `retention.queues` have done. A queue that
+    /// does not exist counts as having done nothing.
     fn hold_records(&self) {
         let start_of = |group: &String| {
             let id =
@@ -350,7 +350,7 @@ impl PartitionQueues {
             queue.change_and_wake(|machine, _| machine.committed(ticket));
         }
         if self.state_log.shard().store().health() == Health::DiskFull {
-            // The room that is kept for outcomes lasts only for some hundred commits.
+            // Pause on a full disk: the space reserved for outcomes lasts only a few hundred commits.
             self.hold_records();
             return sleep(DISK_RETRY_AFTER).await;
         }
@@ -379,7 +379,7 @@ impl PartitionQueues {
         Some((SCHEDULE.to_vec(), Some(self.scheduler.borrow().as_ref()?.progress(self.state_log.epoch()))))
     }
 
-    /// The record of an update. A snapshot also has that of the copied start, until the mirror ends.
+    /// The log records of an update. Until the mirror ends, a snapshot also has one for the copied start.
     fn records_of(&self, id: u64, update: &Update) -> impl Iterator<Item = StateRecord> + use<> {
         let has_copied = update.is_snapshot && self.log.config().is_imported;
         let start = has_copied.then(|| self.copied_starts.borrow().get(&id).copied()).flatten();

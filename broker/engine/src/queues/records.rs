@@ -25,7 +25,7 @@ pub(super) struct Records {
     log: Rc<Partition>,
     has_key_order: bool,
     is_committed: bool,
-    /// For the hashes of keys, so that a producer cannot make keys wait for each other.
+    /// The seed for the hashes of keys, so that a producer cannot choose keys that block each other.
     seed: u64,
     /// The batch that workers take their records from. The batch is a copy, because a slice would pin log
     /// memory.
@@ -71,7 +71,7 @@ impl Records {
         self.current.take();
     }
 
-    /// The batches from the first of these offsets on. Those after the last one may be left out.
+    /// Reads the batches from the first of these offsets on. Batches after the last offset may be left out.
     pub async fn batches(&self, offsets: Range<i64>) -> Result<Vec<Bytes>, ReadError> {
         Ok(self.batches_and_aborted(offsets).await?.0)
     }
@@ -183,8 +183,9 @@ impl Records {
         self.current.borrow().clone().filter(has_it)
     }
 
-    /// Batches with the records of the first pieces, about [`DELIVERY_BYTES`], and the offset up to which
-    /// they have them. They end at a record that is on its way from the object store, so there may be none.
+    /// Reads batches with the records of the first pieces, about [`DELIVERY_BYTES`]. Also returns the offset
+    /// up to which they cover the pieces. The batches end at a record that is still being loaded from the
+    /// object store, so there may be none.
     pub async fn read(&self, pieces: &[Piece]) -> Result<(Vec<Bytes>, i64), ReadError> {
         let (mut batches, mut bytes, mut end) = (Vec::new(), 0, 0);
         let mut ahead = Vec::<Bytes>::new().into_iter();

@@ -106,7 +106,7 @@ impl Queues {
                 // After an error, the next request reads the log again.
                 all.upgrade().inspect(|all| drop(all.borrow_mut().remove(&id)));
                 if ended.is_passing() && shard.replicas().is_some() {
-                    // This node may still lead, and have contact or enough replicas again.
+                    // This node may still lead, and get its quorum contact or enough replicas back.
                     sleep(PEER_RETRY_AFTER).await;
                     shard.changed_queues().add((id, None));
                 } else if ended.0 == ErrorKind::Quarantined {

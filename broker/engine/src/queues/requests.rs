@@ -21,7 +21,7 @@ use crate::shard::state::Shard;
 /// The most tasks of one request.
 const TASKS_TOGETHER: usize = 1_000;
 
-/// The errors of tasks, by their numbers in a result. Others count as the first one.
+/// The errors of tasks, by their numbers in a result. Any other error is sent as the first one.
 const KINDS: [ErrorKind; 12] = [
     ErrorKind::Internal,
     ErrorKind::NotLeader,
@@ -51,9 +51,9 @@ pub(super) enum Task {
     Discard(Vec<i64>),
     /// Append the batch of the request: a dead letter.
     Append,
-    /// The partition has the log of its coordinator. Count 1 if it is a consumer group.
+    /// Count 1 if the group is a consumer group. The partition is the log of the group's coordinator.
     FindConsumerGroup,
-    /// With `true`, that is a use of the queue.
+    /// Measure the queue. With `true`, that also resets its idle time.
     Measure(bool),
     Purge,
     /// The queue has this start at the source of a mirror. It is sent as `Begin`, with [`Tasks::starts`].
@@ -96,7 +96,7 @@ pub struct Described {
     pub workers: u32,
     /// The timestamp of the oldest batch that is not done.
     pub oldest_ms: Option<i64>,
-    /// What holds the queue up, for people. Empty if nothing does.
+    /// A message for operators that explains what blocks the queue. Empty if nothing does.
     pub trouble: String,
 }
 
@@ -116,7 +116,7 @@ pub(super) struct Tasks {
     /// The sender has applied the metadata log up to this offset, and the receiver waits for the same.
     pub applied: Option<i64>,
     pub group: String,
-    /// Each with the id of its topic, and its partition.
+    /// The tasks, each with its topic id and its partition.
     all: Vec<(u64, u32, Task)>,
     /// The start of each `CopyStart`, by its place in `all`. Earlier releases ignore an unknown field, but
     /// would not read a request with an unknown task.
@@ -133,7 +133,7 @@ impl Tasks {
         self.all.push((id.topic, id.partition, task));
     }
 
-    /// The tasks, as the sender has had them.
+    /// The tasks as the sender created them, with each `CopyStart` restored from `starts`.
     pub fn iter(&self) -> impl Iterator<Item = (PartitionId, Task)> {
         self.all.iter().enumerate().map(|(at, (topic, partition, task))| {
             let task = self.starts.get(&at).map_or_else(|| task.clone(), |start| Task::CopyStart(*start));
@@ -258,7 +258,7 @@ impl Sender<'_> {
     }
 }
 
-/// The result of a task that needs a leader.
+/// Turns the result `Offline` into an error, for a task that needs a leader.
 pub(super) fn unless_offline(shard: &Shard, id: PartitionId, outcome: Outcome) -> Outcome {
     let Ok(Done::Offline) = outcome else { return outcome };
     let topic = shard.topics().borrow().find(id.topic).map(|topic| topic.name.clone()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Makes dead records of a queue ready again, or lets their keys go on. Any core may call this.
+//! Makes dead records of a queue ready again, or discards them to unblock their keys. Any core may call this.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +17,14 @@ use crate::shard::state::Shard;
 /// What to do with dead records.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Fate {
-    /// The records are ready for a first delivery.
+    /// The records become ready again, as if they had never been delivered.
     Redrive,
-    /// The records are done.
+    /// The records are marked as done.
     Discard,
 }
 
-/// Decides about records, by partition and offset. Returns those that are left out: for a redrive, because
-/// their logs do not have them, and for a discard, because they are not dead.
+/// Redrives or discards records, given by partition and offset. Returns those that are left out: for a
+/// redrive, because their logs do not have them, and for a discard, because they are not dead.
 #[boxed]
 pub async fn decide(
     shard: &Shard,

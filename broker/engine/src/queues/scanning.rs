@@ -1,4 +1,4 @@
-//! Shows the machine the records of its log: when a worker wants some, and after a start.
+//! Feeds the records of the log to the queue's state machine: when a worker wants some, and after a start.
 
 use std::ops::Range;
 use std::pin::pin;
@@ -18,7 +18,7 @@ pub(super) async fn catch_up(queue: Rc<LiveQueue>) {
     while queue.check_running().is_ok() && queue.machine().has_unread_states() {
         let changes = (queue.changed.notified(), queue.records.log().changed());
         match queue.unscanned() {
-            // The workers get that error.
+            // Ignores a read error: the workers get it when they read.
             Some(offsets) if queue.scan(offsets.clone()).await.is_err() => break,
             Some(_) => yield_now().await,
             None if queue.machine().has_unread_states() => _ = select(pin!(changes.0), pin!(changes.1)).await,
@@ -29,13 +29,13 @@ pub(super) async fn catch_up(queue: Rc<LiveQueue>) {
 }
 
 impl LiveQueue {
-    /// The offsets that the machine wants to know, if the log has some.
+    /// The offsets that the state machine wants to scan next, if the log has some.
     pub fn unscanned(&self) -> Option<Range<i64>> {
         let from = self.change(|machine, _| machine.wanted())?;
         Some(from..self.records.end()).filter(|offsets| !offsets.is_empty())
     }
 
-    /// Shows the machine the first batches with these offsets.
+    /// Feeds the first batches with these offsets to the state machine.
     pub async fn scan(&self, offsets: Range<i64>) -> Result<(), ReadError> {
         let (records, mut from) = (&self.records, offsets.start);
         let (batches, aborted) = match records.batches_and_aborted(offsets.clone()).await {
@@ -45,7 +45,7 @@ impl LiveQueue {
         for batch in batches {
             let header = header_of(&batch);
             let scanned = records.scan(&header, batch, &aborted).await?;
-            // If the window became full in the last batch, this one would hide the rest of that.
+            // If the window became full within the previous batch, this batch would skip its rest.
             let wanted = self.change(|machine, _| machine.wanted());
             let Some(wanted) = wanted.filter(|wanted| *wanted >= from && from < offsets.end) else { break };
             let covered = from..header.next_offset();

@@ -25,7 +25,8 @@ pub async fn read(
         return Ok(None);
     }
     let (log, state) = (led(ByBroker, shard, id.schedule_log())?, queues.partition(id).await?);
-    // Without an await in between, so that the progress has moved all records before the start.
+    // No await may come between reading the progress and reading the start: the progress must cover all
+    // records before the start.
     state.check_running()?;
     let progress =
         state.scheduler().map_or_else(|| Progress::default().encode(epoch), |one| one.progress(epoch));

@@ -30,7 +30,7 @@ const MOVED_TOGETHER: usize = 2_000;
 /// it at once.
 const LATE_MS: i64 = 60_000;
 
-/// A shorter schedule log is not worth moving its stragglers.
+/// From this size on, the stragglers (old records that are not due yet) of a schedule log are moved.
 const LONG_BYTES: u64 = 64 << 20;
 const LONG_BYTES_IN_TESTS: u64 = 16 << 10;
 
@@ -79,13 +79,13 @@ impl Scheduler {
         self.counted.get()
     }
 
-    /// What the state log needs, for a leader in this epoch.
+    /// The encoded progress for the state log, for a leader in this epoch.
     pub fn progress(&self, epoch: i32) -> Vec<u8> {
         self.machine.borrow().progress().encode(epoch)
     }
 
-    /// Takes the progress that the source of a mirror has had when its log began at `start`. Both logs must
-    /// have the records that it has moved.
+    /// Adopts the progress that the source of a mirror had when its log began at `start`. Both logs must
+    /// already have the records that the source has moved.
     pub fn copy(&self, progress: Progress, start: i64) {
         if !self.is_copy() {
             return;
@@ -246,7 +246,7 @@ impl Scheduler {
             let due_ms = due_ms(&record);
             let timestamp =
                 if due_ms < now_ms - LATE_MS || open.target == Target::Schedule { now_ms } else { due_ms };
-            // A record that is scheduled a second time keeps only the newest of each.
+            // Drop the schedule headers of a record that is scheduled again. It gets new ones.
             let is_own =
                 |header: &Header<'_>| ![DELIVER_AT, SCHEDULED].map(str::as_bytes).contains(&header.key);
             let own = record.headers.into_iter().filter(is_own);

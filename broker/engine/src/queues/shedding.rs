@@ -1,5 +1,5 @@
-//! Makes waiting records dead that have expired, or that are too many. As in RabbitMQ, only the oldest one is
-//! looked at, so a record with a short time to live can wait for an earlier one.
+//! Makes waiting records dead if they have expired, or if the queue is too long. As in RabbitMQ, only the
+//! oldest record is checked, so a record with a short time to live can wait for an earlier one.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -44,7 +44,7 @@ async fn run(queue: Rc<LiveQueue>) {
 }
 
 impl LiveQueue {
-    /// Sheds what is due. Returns when to look again, if the next record can expire.
+    /// Sheds the records that are due. Returns when to check again, if the next record can expire.
     #[boxed]
     pub async fn shed(&self) -> Result<Option<Duration>, ReadError> {
         for step in (1..=RECORDS_IN_ONE_TURN).cycle() {
@@ -54,7 +54,8 @@ impl LiveQueue {
             if !self.config().sheds() || self.check_running().is_err() {
                 break;
             }
-            // The source decides which records are dead. Here, those that its workers have count as waiting.
+            // The source of the mirror decides which records are dead. The records that its workers hold
+            // count as waiting here.
             if self.records.log().config().is_imported {
                 return Ok(Some(MIRROR_RETRY_AFTER));
             }

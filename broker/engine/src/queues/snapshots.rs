@@ -36,8 +36,8 @@ impl Queues {
     }
 }
 
-/// Writes the state log of a restored partition. Its logs of records and of the schedule have these `ends`.
-/// Other records get the later offsets, so nothing is done there.
+/// Writes the state log of a restored partition. `ends` are the ends of its log of records and of its
+/// schedule log. New records get the later offsets, so the state for those offsets is dropped.
 pub async fn restore<'a>(
     _: ByBroker,
     shard: &Rc<Shard>,

@@ -1,7 +1,7 @@
 //! A worker of a queue in one partition.
 //!
 //! Invariants:
-//! - A worker that is dropped has no record any more.
+//! - A worker that is dropped releases all its records.
 //! - A worker gets no record after it has lost its permission for the topic or the group.
 //!
 //! Tested by `the_jobs_of_a_killed_worker_go_to_another_one_at_once` and
@@ -49,7 +49,7 @@ pub struct Worker {
     turn: Notify,
     /// The version of the ACLs that allow the worker to use the group.
     checked: Cell<Option<u64>>,
-    /// The worker ends in an orderly way, so it has settled the records that it has looked at.
+    /// The worker ends in an orderly way, so it has settled all records that it has processed.
     is_leaving: Cell<bool>,
     /// The offsets that the worker's last call still awaits from the object store.
     loading: Cell<Option<Range<i64>>>,
@@ -62,7 +62,7 @@ pub enum Waits {
     ForRecords,
     /// The call returns no record only if the partition has none.
     ForStore,
-    /// The call waits not even for the object store, because its caller holds locks in other partitions.
+    /// The call does not even wait for the object store, because its caller holds locks in other partitions.
     Never,
 }
 
@@ -151,7 +151,7 @@ impl Worker {
                     return Ok(Jobs::default());
                 }
                 Ok((batches, _)) if batches.is_empty() => self.load(first).await?,
-                // A member of a share group would pass only a few of them in each poll.
+                // Skip compacted records here: a share group member would skip only a few in each poll.
                 Ok((batches, _)) if self.queue.records.are_all_removed(&pieces, &batches).await => {
                     pieces.into_iter().for_each(|piece| {
                         _ = self.settle(piece.offsets, piece.deliveries, Outcome::Acknowledge, "")
@@ -173,7 +173,7 @@ impl Worker {
 
     /// Waits until the object store has sent these records.
     ///
-    /// Invariant: they are not locked meanwhile. A lock that expires counts as a delivery, so an outage would
+    /// Invariant: the records stay unlocked. An expired lock counts as a delivery, so an outage would
     /// make them dead. Tested by `a_job_that_waits_for_the_store_uses_up_no_delivery`.
     #[boxed]
     async fn load(&self, offsets: Range<i64>) -> Result<(), ReadError> {
@@ -183,7 +183,7 @@ impl Worker {
         }
     }
 
-    /// `None` if the first record is gone. The machine then counts it as lost.
+    /// The read error, or `None` if the first record was removed. The machine then counts it as lost.
     fn unless_removed(&self, error: ReadError, pieces: &[Piece]) -> Option<ReadError> {
         (pieces[0].offsets.start >= self.queue.records.log().start_offset()).then_some(error)
     }
@@ -213,8 +213,8 @@ impl Worker {
                 changed.await;
                 continue;
             }
-            // A worker with a suspect stays out of the line: it would keep the others from the suspects that
-            // it may not take.
+            // A worker that holds a suspect record stays out of the line. It would block other workers from
+            // the suspects that it may not take itself.
             if waits && place.is_none() && !queue.machine().has_suspect(self.number) {
                 place = Some(queue.line.first_place(self.number, &self.turn).await);
             }
@@ -229,7 +229,7 @@ impl Worker {
             let pieces = queue.change(|machine, now| machine.take(self.number, most, self.lock_ms, now));
             match unscanned {
                 _ if !pieces.is_empty() => {
-                    // Another record is the oldest one now.
+                    // The shedding task must check the record that is now the oldest.
                     if queue.is_shedding.get() {
                         queue.changed.notify_all();
                     }
@@ -291,7 +291,7 @@ impl Worker {
         select(pin!(of_queue), pin!(of_log)).await;
     }
 
-    /// Checks that the queue goes on, and that the client may still use it.
+    /// Checks that the queue still runs, and that the client may still use it.
     pub fn check(&self) -> Result<(), QueueError> {
         self.queue.check_running()?;
         // The task of the partition ends the queue too, but it may be waiting for a write.
@@ -343,12 +343,13 @@ impl Worker {
         Ok(ticket.is_some())
     }
 
-    /// Notifies `sink` when all that is settled so far is on stable storage.
+    /// Notifies `sink` when all outcomes so far are on stable storage.
     pub fn when_stored(&self, sink: Box<dyn SettleSink>) {
         self.queue.when_stored(sink);
     }
 
-    /// The client has settled what it has looked at, or may not go on. So its last deliveries do not count.
+    /// Marks the end of the worker as orderly: the client has settled what it has processed, or may not
+    /// continue. So its last deliveries do not count.
     pub fn leave(&self) {
         self.is_leaving.set(true);
     }

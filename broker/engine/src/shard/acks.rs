@@ -61,12 +61,12 @@ impl PendingAck {
 pub struct PendingAcks {
     level: Ack,
     meters: Rc<Meters>,
-    /// By the [index](Partition::index) of the partition.
+    /// The waiting requests, by the [index](Partition::index) of the partition.
     queues: RefCell<Vec<VecDeque<PendingAck>>>,
 }
 
 impl PendingAcks {
-    /// For requests of this ack level.
+    /// Creates the empty queues for requests of this ack level.
     pub fn new(level: Ack, meters: &Rc<Meters>) -> PendingAcks {
         PendingAcks { level, meters: Rc::clone(meters), queues: RefCell::default() }
     }
@@ -77,7 +77,7 @@ impl PendingAcks {
         ack.sink.acked(ack.ticket, ack.appended.base_offset, ack.start_offset);
     }
 
-    /// Notifies `sink` when an append to `partition` is committed. Now, everything before `committed` is.
+    /// Notifies `sink` when an append to `partition` is committed. `committed` is the current committed end.
     #[inline]
     pub fn wait_for(
         &self,
@@ -122,7 +122,7 @@ impl PendingAcks {
         }
     }
 
-    /// A full disk has removed the batches of one partition from this offset on.
+    /// Fails the requests from this offset on, because a full disk has removed their batches.
     pub fn disk_full(&self, partition: &Partition, from: i64) {
         for ack in self.take_from(partition, from) {
             reached("produce refused that waited on a full disk");
@@ -143,7 +143,7 @@ impl PendingAcks {
         queue.split_off(queue.partition_point(|ack| ack.appended.base_offset < offset))
     }
 
-    /// This node does not lead the partition any more.
+    /// Fails the requests of a partition that this node does not lead any more.
     pub fn leadership_lost(&self, partition: &Partition) {
         for ack in self.take_from(partition, 0) {
             reached("request that waited when the leadership was lost");

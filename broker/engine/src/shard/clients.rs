@@ -24,7 +24,7 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// No clients yet.
+    /// Creates an empty set of clients.
     pub fn new(shard: &Rc<Shard>) -> Rc<Clients> {
         Rc::new(Clients {
             shard: Rc::clone(shard),
@@ -35,8 +35,8 @@ impl Clients {
         })
     }
 
-    /// Serves a client until it has disconnected. `begin` returns it with what serves it. `version` is as in
-    /// [`ConnectionId`].
+    /// Serves a client until it has disconnected. `begin` returns the client and the future that serves it.
+    /// `version` is as in [`ConnectionId`].
     pub fn serve<F: Future<Output = ()> + 'static>(
         self: &Rc<Self>,
         version: u16,
@@ -77,7 +77,7 @@ impl Clients {
         *self.departed.borrow()
     }
 
-    /// Lets the clients leave that need the running node for it: those of gateways, whose sessions are
+    /// Disconnects the clients that need a running node to close: those of gateways, whose sessions are
     /// records.
     #[boxed]
     pub async fn send_away(&self) {

@@ -1,4 +1,4 @@
-//! Lets a restore point hold the commits of transactions back for a moment.
+//! Lets a restore point delay the commits of transactions for a moment.
 
 use std::cell::Cell;
 
@@ -29,7 +29,7 @@ impl Commits {
         Commit(self)
     }
 
-    /// No commit begins before this time, or before [`Commits::release`].
+    /// Blocks new commits until this time, or until [`Commits::release`].
     pub fn hold_until(&self, until: Instant) {
         self.held_until.set(Some(until));
     }

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use ringlog_broker_base::limits::TURN_CHECK_BYTES;
 use ringlog_reactor::{Instant, turn_began};
 
-/// The last turn in which a shard has decompressed, and how many bytes.
+/// The last turn in which a shard has decompressed data, and the bytes decompressed in that turn.
 #[derive(Default)]
 pub struct Decompressed(Cell<Option<(Instant, usize)>>);
 

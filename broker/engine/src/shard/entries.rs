@@ -1,7 +1,7 @@
 //! Typed copies of the entries in the settings of the cluster: mirrors, the object store, and routing.
 //!
-//! A [`Table`] parses an entry once for each text that it has. `ChangedKeys` names the keys to look at, so
-//! a change does not cost a comparison of all entries.
+//! A [`Table`] parses an entry once for each text that it has. `ChangedKeys` names the keys to check, so a
+//! change does not cost a comparison of all entries.
 //!
 //! Invariant: an entry that cannot be parsed is an error, and never looks absent. Tested by
 //! `an_unreadable_entry_is_an_error_that_has_its_key_and_not_its_text`.

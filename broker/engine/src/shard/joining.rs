@@ -17,17 +17,17 @@ pub struct Joining {
 }
 
 impl Joining {
-    /// A producer asks from now on.
+    /// Notes that a producer's request to the coordinator begins.
     pub fn begin(&self, partition: PartitionId, producer: i64) {
         self.asking.borrow_mut().insert((partition, producer));
     }
 
-    /// The transaction of a producer has ended in a partition.
+    /// Notes that the transaction of a producer has ended in a partition.
     pub fn ended(&self, partition: PartitionId, producer: i64) {
         self.asking.borrow_mut().remove(&(partition, producer));
     }
 
-    /// The answer has come. Returns whether it counts.
+    /// Notes the coordinator's answer. Returns false if the transaction has ended meanwhile.
     pub fn answered(&self, partition: PartitionId, producer: i64) -> bool {
         self.asking.borrow_mut().remove(&(partition, producer)) || mutant("late-answer-counts")
     }

@@ -23,7 +23,8 @@ impl Part {
 /// The id of a topic, a part of its records, and a schema id.
 pub type SchemaUse = (u64, Part, u32);
 
-/// Confirmed uses. Each method gets the number of the registry's changes, after which all are forgotten.
+/// The uses of schema ids that the registry has confirmed. Each look-up gets the registry's count of changes,
+/// and all uses are forgotten when that count changes.
 #[derive(Default)]
 pub struct KnownSchemas {
     changes: Cell<u64>,

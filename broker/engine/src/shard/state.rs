@@ -52,13 +52,13 @@ pub struct Shard {
     changed_keys: RefCell<ChangedKeys>,
     /// A `RefCell<Table<_>>` for each type of entries that was read.
     entry_tables: RefCell<Vec<Rc<dyn Any>>>,
-    /// The partitions whose queues must follow the metadata: that of one group, or all.
+    /// The partitions whose queues must be updated from the metadata: the queue of one group, or all queues.
     changed_queues: Pending<(PartitionId, Option<Arc<str>>)>,
-    /// The records that wait for their due time.
+    /// The number of records that wait for their due time.
     scheduled: Cell<usize>,
     /// Produce requests that wait for stable storage.
     disk_acks: PendingAcks,
-    /// Produce requests that wait for the memory of other nodes.
+    /// Produce requests that wait until their batches are in the memory of other nodes.
     memory_acks: PendingAcks,
     joining: Joining,
     commits: Commits,
@@ -72,7 +72,7 @@ pub struct Shard {
     controller: Option<Rc<Controller>>,
     /// The replicas of this shard, if the node belongs to a cluster.
     replicas: Option<Rc<Replicas>>,
-    /// The metadata quorum, on the controller's shard of such a node.
+    /// The metadata quorum, on the controller's shard of a node in a cluster.
     quorum: OnceCell<Rc<Quorum>>,
     /// Weak, because the services own this shard.
     services: OnceCell<Weak<Services>>,
@@ -129,13 +129,13 @@ impl Shard {
         &self.node
     }
 
-    /// Who clients are, and what they may do.
+    /// The authentication and authorization of clients.
     #[inline]
     pub fn security(&self) -> &Rc<Security> {
         &self.security
     }
 
-    /// What is wrong with this node and the others.
+    /// The health of this node and of the other nodes.
     pub fn health(&self) -> &NodeHealth {
         &self.health
     }
@@ -157,12 +157,12 @@ impl Shard {
         &self.cores
     }
 
-    /// Called once, before the first client.
+    /// Connects the shard to its services. Called once, before the first client.
     pub fn set_services(&self, services: &Rc<Services>) {
         self.services.set(Rc::downgrade(services)).expect("a core has one set of services");
     }
 
-    /// What work for this core would get by [`Cores::call`]. `None`: the node is stopping.
+    /// The service of this type, as [`Cores::call`] passes it to work here. `None`: the node is stopping.
     pub fn service<T: 'static>(&self) -> Option<Rc<T>> {
         Some(self.services.get()?.upgrade()?.get())
     }
@@ -219,7 +219,7 @@ impl Shard {
         self.groups.borrow_mut().set(name, group);
     }
 
-    /// Looks at the settings of the cluster, or of this node if it is alone.
+    /// Calls `look` with the settings of the cluster, or of this node if it is alone.
     pub fn with_settings<T>(&self, _: ByBroker, look: impl FnOnce(&Settings) -> T) -> T {
         match &self.replicas {
             Some(replicas) => look(&replicas.cluster().settings),
@@ -247,7 +247,7 @@ impl Shard {
         self.changed_keys.borrow().version()
     }
 
-    /// Looks at the entries of one type, as the settings have them now.
+    /// Calls `look` with the current entries of one type.
     pub fn with_entries<E: Entry, T>(&self, _: ByBroker, look: impl FnOnce(&Table<E>) -> T) -> T {
         let known = self.entry_tables.borrow().iter().find_map(|table| Rc::clone(table).downcast().ok());
         let table: Rc<RefCell<Table<E>>> = known.unwrap_or_else(|| {
@@ -294,7 +294,7 @@ impl Shard {
         &self.commits
     }
 
-    /// What the record checks of this turn have cost.
+    /// The bytes that the record checks have decompressed in this turn.
     #[inline]
     pub(crate) fn decompressed(&self) -> &Decompressed {
         &self.decompressed
@@ -347,9 +347,9 @@ impl Shard {
         }
     }
 
-    /// Waits until the end of a partition is known. Without that, the end could go back when another node
-    /// begins to lead (KIP-207). If too few replicas are in sync, it is not known for long: then this gives
-    /// up, and returns false.
+    /// Waits until the end of a partition is known. Without this wait, the end could go back when another
+    /// node begins to lead (KIP-207). With too few in-sync replicas, the end stays unknown for long: then
+    /// this gives up, and returns false.
     pub async fn end_known(&self, partition: &Partition) -> bool {
         let Some(replicas) = &self.replicas else { return true };
         let known = async {
@@ -445,7 +445,7 @@ impl Shard {
                 let mut has_reset = false;
                 for spec in topic.owned_by(self.index(), shards) {
                     let partition = self.create_log(spec)?;
-                    // The node had it before, and the journal still has entries of it.
+                    // The node had this partition before, and the journal still has entries of it.
                     if partition.quarantined().is_some() {
                         let reset = self.store.reset(&partition, 0).await;
                         reset.map_err(|error| CoreError::Failed(error.to_string()))?;
@@ -509,7 +509,8 @@ impl Shard {
         self.store.create_partition(spec).inspect(|log| self.note_log(log))
     }
 
-    /// The store has this log. If it is a further one, its partition has queues or a schedule.
+    /// Notes that the store has this log. A state log or a schedule log means that its partition has queues
+    /// or a schedule.
     pub(crate) fn note_log(&self, log: &Partition) {
         if log.id().is_state_log() {
             self.store.keep_room_for(log);

@@ -7,11 +7,11 @@ use ringlog_storage::PartitionId;
 /// A way to assign partitions, with Kafka's names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Assignor {
-    /// Every member gets about as many, and keeps those that it has if possible.
+    /// Each member gets about the same number of partitions, and keeps its current ones if possible.
     #[default]
     Uniform,
-    /// Every member gets neighbouring partitions of each topic, so that records with the same key in topics
-    /// with as many partitions have the same reader.
+    /// Each member gets a range of neighbouring partitions of each topic. So in topics with the same number
+    /// of partitions, records with the same key go to the same member.
     Range,
 }
 
@@ -43,7 +43,7 @@ impl Assignor {
     }
 }
 
-/// What a member wants.
+/// The subscription of a member, and its current partitions.
 pub struct Wish<'a> {
     pub topics: BTreeSet<u64>,
     /// The partitions that the member has.

@@ -7,7 +7,7 @@
 //! Invariants:
 //! - All members of a generation have the same protocol.
 //! - A member of an earlier generation can neither commit offsets nor get partitions.
-//! - A member that waits for a reply is not lost, because it cannot send heartbeats.
+//! - A member that waits for a reply does not time out, because it cannot send heartbeats.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,10 +28,10 @@ use crate::ops::error::ErrorKind;
 const FIRST_JOIN_WAIT: Duration = Duration::from_millis(300);
 /// What [`new_id`] adds to the name of a client. The id must fit into a string of the log.
 const ID_SUFFIX_BYTES: usize = 33;
-/// The bounds of a session, as in Kafka.
+/// The allowed session time-outs, as in Kafka.
 pub const SESSION: std::ops::RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_secs(1800);
 
-/// What a group does now.
+/// The state of a classic group in its rebalance cycle.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Phase {
     /// The group has no members.
@@ -41,12 +41,12 @@ pub enum Phase {
     Joining {
         /// The next generation does not begin before this time.
         from: Instant,
-        /// Members that have not joined then are lost.
+        /// Members that have not joined by this time are removed.
         until: Instant,
     },
     /// The group's leader assigns the partitions.
     Syncing {
-        /// Members that have not asked for their partitions then are lost.
+        /// Members that have not asked for their partitions by this time are removed.
         until: Instant,
     },
     /// Every member has its partitions.
@@ -73,9 +73,9 @@ pub struct ClassicGroup {
     protocol_type: String,
     protocol: String,
     leader: String,
-    /// In the order in which they came.
+    /// The members, in the order in which they joined.
     members: Vec<Member>,
-    /// The ids of clients that must come again, and until when.
+    /// The ids given to clients that must join again with them (KIP-394), each with its deadline.
     expected: BTreeMap<String, Instant>,
     /// The partitions that the leader has assigned, until they are stored.
     assigning: BTreeMap<String, Bytes>,
@@ -89,7 +89,7 @@ impl ClassicGroup {
         ClassicGroup { generation, ..ClassicGroup::default() }
     }
 
-    /// Takes over what the log has. Members that still run send heartbeats.
+    /// Restores the group from its stored generation. Members that are still alive send heartbeats.
     pub fn restore(&mut self, stored: Generation, now: Instant) {
         self.generation = stored.number;
         self.protocol_type = stored.protocol_type;
@@ -113,12 +113,12 @@ impl ClassicGroup {
         &self.members
     }
 
-    /// The group has got the other protocol. Members that wait for a reply join again there.
+    /// Ends the classic group after a change of protocol. Waiting members get an error, and join again.
     pub(super) fn end(&mut self) {
         self.members.iter_mut().for_each(|member| member.refuse_waiting(ErrorKind::RebalanceInProgress));
     }
 
-    /// What the group does now.
+    /// The group's current phase.
     pub fn phase(&self) -> Phase {
         self.phase
     }
@@ -143,7 +143,7 @@ impl ClassicGroup {
         !self.members.is_empty() || !self.expected.is_empty()
     }
 
-    /// Whether the group's members may read a topic. Only consumers say which topics they want.
+    /// Whether the group's members may read a topic. Only the subscriptions of consumers are known.
     pub fn reads(&self, topic: &str) -> bool {
         self.members.iter().any(|member| {
             let wanted = assignment::read_subscription(&member.wants(&self.protocol));
@@ -175,8 +175,8 @@ impl ClassicGroup {
 
     // Joining.
 
-    /// A client wants to join. The reply comes when all members have joined. If a member has a new id in the
-    /// present generation, this returns its reply: it may be sent when the returned generation is stored.
+    /// Handles a join. The reply is sent when all members have joined. If a member gets a new id in the
+    /// current generation, this returns its reply, to be sent when the returned generation is stored.
     pub fn join(
         &mut self,
         join: Join,
@@ -206,7 +206,7 @@ impl ClassicGroup {
         if let Err(code) = check_join(&join) {
             return away(code);
         }
-        // A member with a name of its own may come with a new id.
+        // A static member may join with a new id.
         let is_instance = |member: &Member| member.is_instance(join.instance.as_deref());
         let others = self.members.iter().filter(|member| member.id != join.member && !is_instance(member));
         let of_others: usize = others.map(|member| bytes_of(&member.protocols)).sum();
@@ -265,8 +265,8 @@ impl ClassicGroup {
         others.is_empty() || join.protocol_type == self.protocol_type && join.protocols.iter().any(has_all)
     }
 
-    /// A member with a name of its own has started again. It gets its partitions back without a new
-    /// generation, if the group keeps its protocol.
+    /// Handles the restart of a static member. It gets its partitions back without a new generation, if the
+    /// group keeps its protocol.
     fn replace_instance(&mut self, at: usize, join: Join, now: Instant) -> Admitted {
         let (id, can_skip) = (new_id(&join.client), join.can_skip);
         let member = &mut self.members[at];
@@ -277,7 +277,7 @@ impl ClassicGroup {
         if was_leader {
             self.leader = id.clone();
         }
-        // What the member wants may differ: Java's consumers put their last generation into the subscription.
+        // The subscriptions are not compared: Java's consumers put their last generation into them.
         if self.phase == Phase::Stable && self.choose_protocol() == self.protocol {
             let mut joined = self.joined(&id, was_leader && can_skip);
             if was_leader && !can_skip {
@@ -309,7 +309,7 @@ impl ClassicGroup {
 
     /// Begins the next generation with the members that have joined.
     fn begin_generation(&mut self, now: Instant) {
-        // A member with a name of its own may still come back.
+        // A static member may still come back, so it stays in the group.
         let may_come = |member: &Member| member.instance.is_some();
         self.members.retain(|member| member.joining.is_some() || may_come(member));
         let longest = self.longest_rebalance();
@@ -372,8 +372,8 @@ impl ClassicGroup {
 
     // Assigning.
 
-    /// A member wants its partitions. The leader brings those of all members: then the returned generation
-    /// must be stored, and [`ClassicGroup::assigned`] must be called.
+    /// Handles a member's request for its partitions. The leader's request has the partitions of all members:
+    /// then the returned generation must be stored, and [`ClassicGroup::assigned`] must be called.
     pub fn sync(
         &mut self,
         member: &str,
@@ -419,7 +419,7 @@ impl ClassicGroup {
     }
 
     /// Returns the record of an empty group, once after its last member has left. Otherwise the next
-    /// coordinator would wait for them.
+    /// coordinator would wait for the old members.
     pub fn take_emptied(&mut self) -> Option<Generation> {
         std::mem::take(&mut self.has_emptied).then(|| self.snapshot())
     }
@@ -434,7 +434,7 @@ impl ClassicGroup {
         Generation { members: if is_stable { generation.members } else { Vec::new() }, ..generation }
     }
 
-    /// The partitions of this generation are stored, or that has failed.
+    /// Handles the result of storing the assignment of this generation.
     pub fn assigned(&mut self, generation: i32, stored: Result<(), ErrorKind>, now: Instant) {
         if generation != self.generation || !matches!(self.phase, Phase::Syncing { .. }) {
             return;
@@ -445,7 +445,7 @@ impl ClassicGroup {
         }
         self.phase = Phase::Stable;
         for at in 0..self.members.len() {
-            // A leader must give something to each member. Without that, a member has no partitions.
+            // A member that the leader has left out of the assignment gets no partitions.
             self.members[at].assignment = self.assigning.remove(&self.members[at].id).unwrap_or_default();
             self.members[at].heard(now);
             if let Some(reply) = self.members[at].syncing.take() {
@@ -455,7 +455,7 @@ impl ClassicGroup {
         assert!(!self.members.iter().any(Member::waits), "a member that waits would never be lost");
     }
 
-    // Staying and leaving.
+    // Heartbeats and leaving.
 
     /// Finds a member of the present generation.
     pub fn check(&self, member: &str, instance: Option<&str>, generation: i32) -> Result<usize, ErrorKind> {
@@ -471,7 +471,7 @@ impl ClassicGroup {
         }
     }
 
-    /// A member shows that it runs.
+    /// Handles the heartbeat of a member.
     ///
     /// # Errors
     /// If the member must join again.
@@ -490,7 +490,7 @@ impl ClassicGroup {
         }
     }
 
-    /// A member leaves. The others begin a new generation.
+    /// Removes a member that leaves. The others begin a new generation.
     ///
     /// # Errors
     /// If there is no such member.
@@ -519,7 +519,7 @@ impl ClassicGroup {
         self.tick(now);
     }
 
-    /// Removes members that are lost, and begins the next generation when it is time.
+    /// Removes members that have timed out, and begins the next generation when it is time.
     pub fn tick(&mut self, now: Instant) {
         self.expected.retain(|_, until| *until > now);
         let is_late = matches!(self.phase, Phase::Syncing { until } if now >= until);
@@ -537,7 +537,7 @@ impl ClassicGroup {
         }
     }
 
-    /// A member has committed offsets, so it runs. Some clients do not send heartbeats meanwhile.
+    /// Counts a commit as a heartbeat. Some clients send no heartbeats while they commit.
     pub fn has_committed(&mut self, member: &str, now: Instant) {
         if let Some(member) = self.members.iter_mut().find(|known| known.id == member) {
             member.heard(now);
@@ -620,7 +620,7 @@ mod tests {
         assert!(group.join(join, begun, reply).is_none());
         group.tick(begun + seconds(1));
         let member = joined.try_recv().expect("a reply").expect("it has joined").member;
-        // The member shows that it runs, and does not join again.
+        // The member sends heartbeats, but does not join again.
         group.begin_joining(begun + seconds(1));
         for after in 2..200 {
             let now = begun + seconds(after);

@@ -37,7 +37,7 @@ pub const SESSION: Duration = Duration::from_secs(45);
 pub const HEARTBEAT: Duration = Duration::from_secs(3);
 /// How often members send heartbeats while partitions move. They learn of a change only from the reply.
 const HEARTBEAT_DURING_MOVES: Duration = Duration::from_millis(200);
-/// How long a member may take to give partitions back, if it does not say so (Kafka's clients: 5 minutes).
+/// How long a member may take to give partitions back, if it sets no time-out (Kafka's clients: 5 minutes).
 const REBALANCE: Duration = Duration::from_secs(300);
 
 /// The epoch in the heartbeat of a member that leaves.
@@ -86,11 +86,11 @@ pub(super) struct Member {
     /// stopped.
     pub(super) revoking: BTreeSet<PartitionId>,
     pub(super) target: BTreeSet<PartitionId>,
-    /// The member is lost if it is silent until this time. `None` after a restart of the coordinator, until
-    /// the next tick.
+    /// The member is removed if it is silent until this time. `None` after a restart of the coordinator,
+    /// until the next tick.
     pub(super) alive_until: Option<Instant>,
-    /// The member is lost if it has not given back its partitions then, or with the classic protocol not
-    /// joined again.
+    /// The member is removed if it has not given back its partitions by this time. A member with the classic
+    /// protocol must have joined again by then.
     pub(super) revoke_until: Option<Instant>,
 }
 
@@ -136,7 +136,7 @@ impl ConsumerGroup {
         !self.members.is_empty()
     }
 
-    /// Kafka's name for what the group does now.
+    /// Kafka's name for the group's current state.
     pub fn state(&self) -> &'static str {
         match self.is_settled() {
             _ if self.members.is_empty() => "Empty",
@@ -169,7 +169,7 @@ impl ConsumerGroup {
         self.members.iter().map(describe).collect()
     }
 
-    /// A member shows that it runs. It also joins and leaves with this.
+    /// Handles the heartbeat of a member. Members also join and leave with a heartbeat.
     ///
     /// # Errors
     /// If the member must join again, or asks for something that is not possible.
@@ -181,7 +181,7 @@ impl ConsumerGroup {
         may_see: impl Fn(&str) -> bool,
     ) -> Result<Heard, ErrorKind> {
         let Heartbeat { member: ref id, epoch, .. } = heartbeat;
-        // The member's records cannot have a longer string.
+        // The log records of a member cannot store a longer string.
         if id.len().max(heartbeat.instance.as_ref().map_or(0, String::len)) > MAX_STRING_BYTES {
             return Err(ErrorKind::InvalidRequest);
         }
@@ -190,7 +190,7 @@ impl ConsumerGroup {
         }
         self.admit(&heartbeat)?;
         let (id, owned) = (id.clone(), heartbeat.owned.clone());
-        // A client that joins, or has not got the last reply, says everything again.
+        // A client that joins, or has not got the last reply, sends all fields again.
         let knows_nothing =
             epoch == 0 || (heartbeat.topics.is_some() && owned.is_some() && heartbeat.rebalance.is_some());
         if self.update(heartbeat, now)? {
@@ -209,8 +209,8 @@ impl ConsumerGroup {
         })
     }
 
-    /// Takes the heartbeat of a member with its id, instance and epoch that says nothing else, if nothing
-    /// changes for it. Returns the time until its next heartbeat.
+    /// Handles a heartbeat that has only the member's id, instance and epoch, if nothing changes for the
+    /// member. Returns the time until its next heartbeat.
     pub fn stay(
         &mut self,
         (id, instance, epoch): (&str, Option<&str>, i32),
@@ -255,7 +255,7 @@ impl ConsumerGroup {
                 match member.epoch {
                     _ if *epoch > 0 => return Err(ErrorKind::FencedInstance),
                     PAUSES => {}
-                    // A member with the classic protocol does not say that it stops.
+                    // A member with the classic protocol does not report that it stops.
                     _ if heartbeat.takes_over || member.info.classic.is_some() => {}
                     _ => return Err(ErrorKind::UnreleasedInstance),
                 }
@@ -285,7 +285,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Takes over what the member says about itself. Returns whether the partitions must be assigned again.
+    /// Updates a member from its heartbeat. Returns whether the partitions must be assigned again.
     fn update(&mut self, heartbeat: Heartbeat, now: Instant) -> Result<bool, ErrorKind> {
         let member = self.members.get_mut(&heartbeat.member).expect("it was just admitted");
         let is_new = member.alive_until.is_none() && member.info == MemberInfo::default();
@@ -303,7 +303,7 @@ impl ConsumerGroup {
         } = heartbeat;
         let before = &member.info;
         let mut info = MemberInfo {
-            // Null means that it is as before. Some clients say these only when they join.
+            // Null means unchanged. Some clients send these fields only when they join.
             instance: instance.or(before.instance.clone()),
             rack: rack.or(before.rack.clone()),
             client,
@@ -437,7 +437,7 @@ impl ConsumerGroup {
         Ok(Heard { epoch: (*epoch).clamp(PAUSES, LEAVES), next: HEARTBEAT, partitions: None })
     }
 
-    /// Removes a member that does not ask for that itself. An operator may know only its instance.
+    /// Removes a member that has not asked to leave. An operator may know only its instance id.
     ///
     /// # Errors
     /// If there is no such member, or the instance has another id now.
@@ -457,14 +457,14 @@ impl ConsumerGroup {
         Ok(())
     }
 
-    /// Removes members that are lost, and assigns the partitions again if topics have changed.
+    /// Removes members that have timed out, and assigns the partitions again if topics have changed.
     pub fn tick(&mut self, topics: &TopicTable, now: Instant) {
         let mut lost = Vec::new();
         for (id, member) in &mut self.members {
             let session = member.session();
             let alive_until = *member.alive_until.get_or_insert(now + session);
             if !member.revoking.is_empty() && member.revoke_until.is_none() {
-                // The coordinator has started since.
+                // The deadline was not stored, and the coordinator has restarted.
                 member.revoke_until = Some(now + member.rebalance());
             }
             if alive_until <= now || member.revoke_until.is_some_and(|until| until <= now) {
@@ -492,8 +492,9 @@ impl ConsumerGroup {
         self.topics.contains_key(&topic)
     }
 
-    /// Checks whether a member may commit offsets of these partitions. An earlier epoch will do if it had all
-    /// of them then: the reply with the present one may still be on its way (KIP-1251).
+    /// Checks whether a member may commit offsets of these partitions. An earlier epoch is accepted if the
+    /// member had all of them in that epoch: the reply with the current epoch may still be on its way
+    /// (KIP-1251).
     pub fn check_commit(&self, id: &str, epoch: i32, partitions: &[PartitionId]) -> Result<(), ErrorKind> {
         let member = self.members.get(id).ok_or(ErrorKind::UnknownMember)?;
         let had = |partition| member.since.get(partition).is_some_and(|since| *since <= epoch);
@@ -519,7 +520,7 @@ impl ConsumerGroup {
         !self.changes.is_empty()
     }
 
-    /// What has to be stored. If that fails, [`ConsumerGroup::put_back`] it.
+    /// Takes the changes that must be stored. If storing fails, call [`ConsumerGroup::put_back`].
     pub fn take_changes(&mut self) -> Changes {
         std::mem::take(&mut self.changes)
     }
@@ -556,12 +557,12 @@ impl ConsumerGroup {
         self.entries(group, &Changes { epoch: true, members: self.members.keys().cloned().collect_cold() })
     }
 
-    /// Takes over the epoch from the log.
+    /// Restores the epoch from the log.
     pub fn restore_epoch(&mut self, epoch: i32) {
         self.epoch = epoch;
     }
 
-    /// Takes over what the log has of a member. Members that still run send heartbeats.
+    /// Restores a member from the log. Members that are still alive send heartbeats.
     pub fn restore_member(&mut self, id: String, info: Option<MemberInfo>) {
         let Some(info) = info else { return drop(self.members.remove(&id)) };
         let member = self.members.entry(id).or_default();
@@ -569,7 +570,7 @@ impl ConsumerGroup {
         member.info = info;
     }
 
-    /// Takes over the partitions that the log has for a member.
+    /// Restores the partitions of a member from the log.
     pub fn restore_partitions(&mut self, id: &str, partitions: Option<MemberPartitions>) {
         if let Some((member, partitions)) = self.members.get_mut(id).zip(partitions) {
             (member.epoch, member.previous_epoch) = (partitions.epoch, partitions.previous_epoch);
@@ -653,7 +654,7 @@ mod tests {
         Some(partitions.into_iter().map(|partition| PartitionId { topic: 1, partition }).collect())
     }
 
-    /// A member that does not say how much time it needs.
+    /// The heartbeat of a member that sets no rebalance time-out.
     fn beat(member: &str, epoch: i32, owned: Option<BTreeSet<PartitionId>>) -> Heartbeat {
         let topics = (epoch == 0).then(|| vec!["orders".to_owned()]);
         Heartbeat { member: member.to_owned(), epoch, topics, owned, ..Heartbeat::default() }

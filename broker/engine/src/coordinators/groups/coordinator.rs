@@ -37,11 +37,10 @@ use crate::shard::state::Shard;
 
 /// How often groups look for offsets that are too old.
 const EXPIRE_EVERY: Duration = Duration::from_secs(600);
-/// How long a deletion of offsets waits for those that arrive, and how often it looks. Commits wait
-/// meanwhile.
+/// How long a deletion of offsets waits for the commits in flight. New commits wait meanwhile.
 const ARRIVED_WITHIN: Duration = Duration::from_millis(200);
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
-/// If they have not arrived then, the deletion is tried again after this time.
+/// If commits are still in flight after that wait, the deletion is tried again after this time.
 const FORGET_AGAIN: Duration = Duration::from_secs(10);
 
 /// The consumer groups whose log is on this core, and their records.
@@ -67,7 +66,7 @@ pub struct GroupCoordinator {
     expire_at: Cell<Instant>,
 }
 
-/// Memory that each commit in place uses again.
+/// Buffers that each commit in place reuses.
 pub(super) struct Scratch {
     pub builder: BatchBuilder,
     pub key: Vec<u8>,
@@ -120,7 +119,7 @@ impl Coordinator for GroupCoordinator {
             spawn(async move { this.store_changes(&group).await }).detach();
         }
         if !entries.is_empty() {
-            // If this fails, the next coordinator waits for the members, which are then lost.
+            // If this fails, the next coordinator waits for the members, until they time out.
             let _ = self.write(&entries).await;
         }
         if self.expire_at.get() <= now() {
@@ -159,8 +158,9 @@ impl GroupCoordinator {
             }
             Entry::Group { group, value: Some(generation) } => {
                 let group = groups.entry(group).or_default();
-                // The group has got members of the other protocol before this was written. If this has
-                // members, the group was forgotten and began again, and its numbers with it.
+                // Skip the record of an empty group if members of the other protocol joined before it was
+                // written. A record with members counts: the group was then removed and created again, with
+                // new numbers.
                 if generation.members.is_empty()
                     && matches!(&group.members, Members::Consumer(later) if later.epoch() > generation.number)
                 {
@@ -196,8 +196,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// Notices which members are gone. Returns what is to be stored: entries, and groups with changes of
-    /// their own.
+    /// Removes the members that have timed out. Returns what must be stored: entries, and the groups that
+    /// have changes of their own.
     fn tick_active(&self, now_ms: i64) -> (Vec<Entry>, Vec<String>) {
         let (mut entries, mut changed) = (Vec::new(), Vec::new());
         let revision = self.log.shard().topics().borrow().revision();
@@ -247,7 +247,7 @@ impl GroupCoordinator {
         (entries, changed)
     }
 
-    /// Refuses one group too many, and a new one with the name of a queue.
+    /// Refuses a new group if the limit of groups is reached, or if a queue has its name.
     pub(super) fn check_room(&self, group: &str) -> Result<(), ErrorKind> {
         let groups = self.groups.borrow();
         match groups.len() < MAX_GROUPS {
@@ -258,7 +258,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// Lets the next tick look at a group.
+    /// Marks a group as active, so that the next tick checks it.
     pub(super) fn has_changed(&self, group: &str) {
         if !self.active.borrow().contains(group) {
             self.active.borrow_mut().insert(group.to_owned());
@@ -286,7 +286,7 @@ impl GroupCoordinator {
         self.log.shard()
     }
 
-    // What clients ask.
+    // Requests of clients.
 
     /// A client with the classic protocol joins a group.
     #[boxed]
@@ -313,7 +313,7 @@ impl GroupCoordinator {
         joined.await.unwrap_or(Err((ErrorKind::NotCoordinator, member)))
     }
 
-    /// A member wants its partitions. They are stored before it gets them.
+    /// Returns the partitions of a member, after they are stored.
     #[boxed]
     pub async fn sync(
         &self,
@@ -342,7 +342,7 @@ impl GroupCoordinator {
         assigned.await.unwrap_or(Err(ErrorKind::NotCoordinator))
     }
 
-    /// A member with the classic protocol shows that it runs.
+    /// Handles the heartbeat of a member with the classic protocol.
     ///
     /// # Errors
     /// If the member must join again.
@@ -370,8 +370,8 @@ impl GroupCoordinator {
         groups.get_mut(group).ok_or(ErrorKind::UnknownMember)?.classic().and_then(change)
     }
 
-    /// A member whose partitions this broker assigns shows that it runs. What has changed is stored before it
-    /// gets its reply. `topics` takes the place of those in the heartbeat.
+    /// Handles the heartbeat of a member whose partitions this broker assigns. Changes are stored before the
+    /// reply. `topics` replaces the topics in the heartbeat.
     ///
     /// # Errors
     /// If the member must join again, or asks for something that is not possible.
@@ -400,7 +400,7 @@ impl GroupCoordinator {
             };
             let heard = members.heartbeat(heartbeat, &table, now(), may_see);
             if heard.is_err() && is_new {
-                // A client that may not join makes no group.
+                // A refused join must not leave a new, empty group.
                 groups.remove(group);
             }
             heard?
@@ -462,13 +462,13 @@ impl GroupCoordinator {
         self.groups.borrow_mut().get_mut(group)?.consumers().ok().map(change)
     }
 
-    /// Looks at a group, if there is one.
+    /// Calls `look` with a group, if it exists.
     pub(crate) fn look<T>(&self, group: &str, look: impl FnOnce(&Group) -> T) -> Option<T> {
         self.groups.borrow().get(group).map(look)
     }
 
-    /// Looks at the next group after `before`, and returns its name too. No group has an empty name. For a
-    /// walk with pauses.
+    /// Calls `look` with the next group after `before`, and returns its name too. No group has an empty name.
+    /// This lets a caller visit all groups with pauses between them.
     pub fn look_after<T>(
         &self,
         _: ByBroker,
@@ -494,7 +494,7 @@ impl GroupCoordinator {
         listed.collect()
     }
 
-    /// Checks whether a client may commit offsets of these partitions, and notes that it runs.
+    /// Checks whether a client may commit offsets of these partitions, and counts that as a heartbeat.
     ///
     /// # Errors
     /// If the client may not commit.
@@ -541,8 +541,7 @@ impl GroupCoordinator {
     }
 
     /// Stores offsets that a transaction commits when it ends. The caller has checked that the client may
-    /// commit. `join` asks whether the transaction has this log. If it returns false, the answer does not
-    /// count.
+    /// commit. `join` asks whether the transaction has this log. If it returns false, it is called again.
     ///
     /// # Errors
     /// If the transaction does not have the offsets of this group, or they cannot be stored now.
@@ -587,7 +586,7 @@ impl GroupCoordinator {
                 entries.push(Entry::pending(name, key, None));
             }
         }
-        // Without entries, this checks that no other node has the group now, and the offsets with it.
+        // With no entries, the write still checks that the group has not moved to another node.
         self.write_and_apply(entries).await
     }
 
@@ -610,9 +609,9 @@ impl GroupCoordinator {
         Ok(())
     }
 
-    // What is not needed any more.
+    // Deletion of offsets that are not needed any more.
 
-    /// Notes that offsets arrive, as soon as none are being deleted.
+    /// Waits until no offsets are being deleted, and then marks these offsets as being stored.
     async fn arrive(&self, group: &str, places: impl Iterator<Item = &(String, i32)>) -> Arrival<'_> {
         while self.is_forgetting.get() {
             self.log.changed().await;

@@ -1,4 +1,4 @@
-//! What people and tools see of a group.
+//! The description of a group, for operators and tools.
 
 use bytes::Bytes;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 #[derive(Clone, Debug)]
 pub struct Listed {
     pub name: String,
-    /// Kafka's name for what the group does now.
+    /// Kafka's name for the group's current state.
     pub state: &'static str,
     /// The kind of its members, for example `consumer`.
     pub protocol_type: String,
@@ -14,10 +14,10 @@ pub struct Listed {
     pub kind: &'static str,
 }
 
-/// A group.
+/// The description of a group.
 #[derive(Clone, Debug)]
 pub struct Described {
-    /// Kafka's name for what the group does now.
+    /// Kafka's name for the group's current state.
     pub state: &'static str,
     /// The group's members assign the partitions, and not the broker.
     pub is_classic: bool,
@@ -34,23 +34,23 @@ pub struct Described {
 #[derive(Clone, Debug, Default)]
 pub struct DescribedMember {
     pub id: String,
-    /// The name that the member keeps over restarts.
+    /// The instance id of a static member, which it keeps over restarts.
     pub instance: Option<String>,
-    /// The client's name for itself.
+    /// The client id.
     pub client: String,
     /// The member's address.
     pub host: String,
-    /// Where the member runs, if it says so.
+    /// The member's rack, if it has reported one.
     pub rack: Option<String>,
     /// The member speaks the classic protocol.
     pub is_classic: bool,
-    /// In a classic group: what the member wants, and its partitions, in the format of its protocol.
+    /// In a classic group: the member's subscription and its partitions, in the format of its protocol.
     pub classic: (Bytes, Bytes),
-    /// Otherwise: the member's epoch, and the names and the pattern of the topics that it wants.
+    /// In a group whose partitions the broker assigns: the member's epoch.
     pub epoch: i32,
-    /// See `epoch`.
+    /// In a group whose partitions the broker assigns: the topics that the member subscribes to by name.
     pub topics: Vec<String>,
-    /// See `epoch`.
+    /// In a group whose partitions the broker assigns: the pattern that the member subscribes to.
     pub pattern: Option<String>,
     /// The member's partitions, by the name of the topic.
     pub partitions: Vec<(String, Vec<i32>)>,

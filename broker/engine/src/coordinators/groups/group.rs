@@ -13,7 +13,7 @@ use super::member::{CONSUMER, CommitAs};
 use crate::coordinators::topic_id::topic_of;
 use crate::ops::error::ErrorKind;
 
-/// The members of a group. `mixed.rs` says how a group changes its protocol.
+/// The members of a group. `mixed.rs` describes how a group changes its protocol.
 pub enum Members {
     /// The members assign the partitions among themselves.
     Classic(ClassicGroup),
@@ -28,7 +28,7 @@ pub struct Group {
     pub offsets: BTreeMap<(String, i32), Committed>,
     /// The offsets that open transactions commit when they end, by producer, topic and partition.
     pub pending: BTreeMap<(i64, String, i32), Committed>,
-    /// Since when the group has no members, in Unix milliseconds.
+    /// The time at which the group became empty, in Unix milliseconds.
     pub idle_since_ms: Option<i64>,
 }
 
@@ -58,7 +58,7 @@ impl Group {
     /// The members, if they assign the partitions among themselves.
     ///
     /// # Errors
-    /// If the broker assigns them. Then no such client is a member.
+    /// If the broker assigns the partitions, so that the client is not a member.
     pub fn classic(&mut self) -> Result<&mut ClassicGroup, ErrorKind> {
         match &mut self.members {
             Members::Classic(group) => Ok(group),
@@ -80,7 +80,7 @@ impl Group {
     /// The members, if the broker assigns their partitions.
     ///
     /// # Errors
-    /// If they assign them among themselves. Then no other client is a member.
+    /// If the members assign the partitions, so that the client is not a member.
     pub fn consumers(&mut self) -> Result<&mut ConsumerGroup, ErrorKind> {
         match &mut self.members {
             Members::Consumer(group) => Ok(group),
@@ -133,7 +133,7 @@ impl Group {
         }
     }
 
-    /// Whether a client may read the offsets. Members whose partitions the broker assigns say who they are.
+    /// Whether a client may read the offsets. Members of a KIP-848 group send their id and epoch.
     pub fn check_read(&self, member: Option<&(String, i32)>) -> Result<(), ErrorKind> {
         match (&self.members, member) {
             (Members::Consumer(group), Some((id, epoch))) => group.check_epoch(id, *epoch),
@@ -144,7 +144,7 @@ impl Group {
     /// Whether offsets can be deleted, at least of topics that no member reads.
     ///
     /// # Errors
-    /// If there are members that do not say what they read.
+    /// If there are members whose subscriptions are unknown.
     pub fn check_delete(&self) -> Result<(), ErrorKind> {
         let (_, members, _) = self.summary();
         if members != CONSUMER && self.has_members() { Err(ErrorKind::GroupInUse) } else { Ok(()) }
@@ -158,9 +158,9 @@ impl Group {
         }
     }
 
-    /// The offsets that the group does not need any more, as in Kafka. `is_old` says whether a time is longer
-    /// ago than offsets are kept. Without members, it must have been so for as long. Members keep the offsets
-    /// of the topics that they read.
+    /// The offsets that the group does not need any more, as in Kafka. `is_old` returns whether a time is
+    /// older than the retention of offsets. A group without members must have been empty for that long too.
+    /// The offsets of topics that members read never expire.
     pub fn expired(&self, is_old: impl Fn(i64) -> bool) -> impl Iterator<Item = &(String, i32)> {
         let is_due = match &self.members {
             _ if !self.has_members() => self.idle_since_ms.is_some_and(&is_old),
@@ -185,7 +185,7 @@ impl Group {
         self.pending.keys().any(|(_, name, number)| name == topic && *number == partition)
     }
 
-    /// Kafka's names for what the group does, for the kind of its members, and for its protocol.
+    /// Kafka's names for the group's state, for the kind of its members, and for its protocol.
     pub fn summary(&self) -> (&'static str, &str, &'static str) {
         match &self.members {
             Members::Classic(group) => (group.phase().name(), group.protocol_type(), "classic"),

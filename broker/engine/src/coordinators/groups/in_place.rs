@@ -1,5 +1,5 @@
 //! The usual heartbeats and commits, for clients on the coordinator's own core. They need no task and no
-//! allocation, and refuse nothing: with `None`, nothing has changed, and the client goes the general way.
+//! allocation, and refuse nothing: with `None`, nothing has changed, and the request takes the general path.
 //!
 //! Invariant: offsets become visible in the order of the log.
 //! Tested by `commits_on_both_ways_take_effect_in_the_order_of_the_log`.
@@ -40,7 +40,8 @@ impl GroupCoordinator {
         Some(next)
     }
 
-    /// Appends offsets to the log. `client` is notified later. `None` among them is one that must be refused.
+    /// Appends offsets to the log. `client` is notified later. A `None` in `offsets` stands for an offset
+    /// that must be refused.
     pub fn commit_in_place<'a>(
         self: &Rc<Self>,
         group: Allowed<to::UseGroup, &str>,

@@ -1,4 +1,4 @@
-//! A member of a consumer group, and what members ask.
+//! A member of a consumer group, and the requests of members.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,9 +18,9 @@ pub const CONSUMER: &str = "consumer";
 pub struct Join {
     /// The client's id; empty if it has none yet.
     pub member: String,
-    /// The name that the client keeps over restarts, if it has one.
+    /// The instance id of a static member, which it keeps over restarts.
     pub instance: Option<String>,
-    /// The client's name for itself.
+    /// The client id.
     pub client: String,
     /// The client's address.
     pub host: String,
@@ -30,9 +30,9 @@ pub struct Join {
     pub rebalance: Duration,
     /// The kind of the members, for example `consumer`.
     pub protocol_type: String,
-    /// How partitions can be assigned, the best way first, with what the member wants.
+    /// The client's assignment protocols, the preferred one first, each with its subscription.
     pub protocols: Vec<(String, Bytes)>,
-    /// The client must come again with the id that it gets (KIP-394).
+    /// The client must join again with the id that it gets (KIP-394).
     pub must_return: bool,
     /// The client knows that a leader may have nothing to assign (KIP-814).
     pub can_skip: bool,
@@ -65,36 +65,36 @@ pub struct Joined {
     pub protocol_type: String,
     /// How partitions are assigned.
     pub protocol: String,
-    /// The member that assigns them.
+    /// The member that assigns the partitions.
     pub leader: String,
     /// The id of this member.
     pub member: String,
     /// This member leads, and the last assignment is still valid.
     pub skip_assignment: bool,
-    /// For the leader: all members, and what they want.
+    /// For the leader: all members, with their instance ids and subscriptions.
     pub members: Vec<(String, Option<String>, Bytes)>,
 }
 
-/// The reply to a member that could not join: the error, and the id to come again with.
+/// The reply to a member that could not join: the error, and the id with which it must join again.
 pub type JoinReply = Result<Joined, (ErrorKind, String)>;
 
 /// The reply to a member that wants its partitions: the protocol type, the protocol, and the partitions.
 pub type SyncReply = Result<(String, String, Bytes), ErrorKind>;
 
-/// A heartbeat of a member whose partitions the broker assigns. `None`: as before.
+/// A heartbeat of a member whose partitions the broker assigns. A field that is `None` is unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct Heartbeat {
     /// The member's id.
     pub member: String,
     /// The epoch that the member has; 0 to join, and negative to leave.
     pub epoch: i32,
-    /// The name that the member keeps over restarts, if it has one.
+    /// The instance id of a static member, which it keeps over restarts.
     pub instance: Option<String>,
-    /// The member replaces a member with that name, which may still run, as in a classic group.
+    /// The member replaces the one with its instance id, even if that one still runs, as in a classic group.
     pub takes_over: bool,
-    /// Where the member runs, if it says so.
+    /// The member's rack, if it has reported one.
     pub rack: Option<String>,
-    /// The client's name for itself.
+    /// The client id.
     pub client: String,
     /// The member's address.
     pub host: String,
@@ -123,12 +123,12 @@ pub struct Heard {
     pub partitions: Option<BTreeSet<PartitionId>>,
 }
 
-/// Who commits offsets, or sends another request as a member.
+/// The identity with which a client commits offsets, or sends another request as a member.
 #[derive(Clone, Copy, Debug)]
 pub struct CommitAs<'a> {
-    /// The id of the member; empty if the client is none.
+    /// The id of the member; empty if the client is not a member.
     pub member: &'a str,
-    /// The name that the member keeps over restarts.
+    /// The instance id of a static member, which it keeps over restarts.
     pub instance: Option<&'a str>,
     /// The client's generation or epoch; negative if the client is no member.
     pub generation: i32,
@@ -147,9 +147,9 @@ impl CommitAs<'_> {
 /// A member of a classic group.
 pub struct Member {
     pub id: String,
-    /// The name that the member keeps over restarts.
+    /// The instance id of a static member, which it keeps over restarts.
     pub instance: Option<String>,
-    /// The client's name for itself.
+    /// The client id.
     pub client: String,
     /// The member's address.
     pub host: String,
@@ -157,11 +157,11 @@ pub struct Member {
     pub session: Duration,
     /// How long the member may take to join again.
     pub rebalance: Duration,
-    /// How partitions can be assigned, with what the member wants.
+    /// The member's assignment protocols, each with its subscription.
     pub protocols: Vec<(String, Bytes)>,
     /// The member's partitions.
     pub assignment: Bytes,
-    /// The member is lost if it is silent until then.
+    /// The member is removed if it is silent until this time.
     pub alive_until: Instant,
     /// The member waits for the next generation.
     pub joining: Option<oneshot::Sender<JoinReply>>,
@@ -187,7 +187,7 @@ impl Member {
         }
     }
 
-    /// The member as the log has it.
+    /// Restores a member from its stored form.
     pub fn restored(stored: StoredMember, protocol: Option<&String>, now: Instant) -> Member {
         let milliseconds = |ms: i32| Duration::from_millis(ms.max(0) as u64);
         let session = milliseconds(stored.session_ms);
@@ -206,7 +206,7 @@ impl Member {
         }
     }
 
-    /// The member for the log.
+    /// The member in the form in which the log stores it.
     pub fn stored(&self, protocol: &str, assignment: &Bytes) -> StoredMember {
         StoredMember {
             id: self.id.clone(),
@@ -220,24 +220,24 @@ impl Member {
         }
     }
 
-    /// What the member wants with this protocol.
+    /// The member's subscription for this protocol.
     pub fn wants(&self, protocol: &str) -> Bytes {
         let found = self.protocols.iter().find(|(name, _)| name == protocol);
         found.map_or_else(Bytes::new, |(_, wants)| wants.clone())
     }
 
-    /// Whether the member keeps this name over restarts.
+    /// Whether this is the static member with this instance id.
     pub fn is_instance(&self, instance: Option<&str>) -> bool {
         instance.is_some() && self.instance.as_deref() == instance
     }
 
-    /// The member joins again, perhaps with other wishes.
+    /// Updates a member that joins again, perhaps with another subscription.
     pub fn rejoin(&mut self, join: Join, now: Instant) {
         (self.protocols, self.session, self.rebalance) = (join.protocols, join.session, join.rebalance);
         self.heard(now);
     }
 
-    /// Answers the requests that wait with an error.
+    /// Sends an error to the member's waiting requests.
     pub fn refuse_waiting(&mut self, code: ErrorKind) {
         if let Some(waiting) = self.joining.take() {
             waiting.send(Err((code, self.id.clone())));
@@ -247,12 +247,12 @@ impl Member {
         }
     }
 
-    /// The member has shown that it runs.
+    /// Extends the member's session, because it has sent a request.
     pub fn heard(&mut self, now: Instant) {
         self.alive_until = now + self.session;
     }
 
-    /// Whether the member waits for a reply, so that it cannot show that it runs.
+    /// Whether the member waits for a reply, so that it cannot send heartbeats.
     pub fn waits(&self) -> bool {
         self.joining.is_some() || self.syncing.is_some()
     }

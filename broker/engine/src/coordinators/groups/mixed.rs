@@ -36,9 +36,9 @@ fn info_of(session: Duration, protocols: &[(String, bytes::Bytes)]) -> ClassicIn
     ClassicInfo::new(session.as_millis() as i32, protocols.iter().map(|(name, _)| name.as_str()))
 }
 
-/// A member of a classic group as one whose partitions the broker assigns. Those that it only says it has are
-/// in `revoking`. `None`: it is no consumer, or its assignor gives it more than partitions, as in Kafka
-/// Streams.
+/// Converts a member of a classic group to one whose partitions the broker assigns. The partitions that it
+/// reports as owned go into `revoking`. `None`: it is not a consumer, or its assignment has more than
+/// partitions, as in Kafka Streams.
 fn converted(old: &member::Member, epoch: i32, table: &TopicTable) -> Option<Member> {
     let (assignor, wish) = old.protocols.first()?;
     let (topics, owned) = assignment::read_subscription_and_owned(wish)?;
@@ -70,7 +70,7 @@ fn converted(old: &member::Member, epoch: i32, table: &TopicTable) -> Option<Mem
 }
 
 impl ConsumerGroup {
-    /// Takes over the members of a classic group, with their partitions. `None`: that is not possible.
+    /// Converts a classic group, with its members and their partitions. `None`: that is not possible.
     pub fn from_classic(old: &ClassicGroup, table: &TopicTable) -> Option<ConsumerGroup> {
         let mut group = ConsumerGroup::after(old.generation());
         let members =
@@ -79,8 +79,8 @@ impl ConsumerGroup {
         if group.members.is_empty() {
             return Some(group);
         }
-        // A leader may give a partition to several members. In a cooperative rebalance, it gives one to none
-        // while its last reader still has it.
+        // A leader may give a partition to several members. In a cooperative rebalance, it leaves a partition
+        // unassigned while the previous owner still has it.
         let mut taken = BTreeSet::new();
         group.members.values_mut().for_each(|member| member.assigned.retain(|id| taken.insert(*id)));
         group.members.values_mut().for_each(|member| member.revoking.retain(|id| taken.insert(*id)));
@@ -89,7 +89,7 @@ impl ConsumerGroup {
         (old.protocol_type() == CONSUMER).then_some(group)
     }
 
-    /// The group with the classic protocol, if all its members have that, and no partition moves.
+    /// Converts the group to the classic protocol, if all its members use it and no partition moves.
     pub fn to_classic(&self, table: &TopicTable, now: Instant) -> Option<ClassicGroup> {
         let is_ready = |member: &Member| member.info.classic.is_some() && member.is_settled(self.epoch());
         let protocols = &self.members.values().next()?.info.classic.as_ref()?.protocols;
@@ -124,7 +124,7 @@ impl ConsumerGroup {
             .all(|one| one.protocols.iter().any(|name| name == protocol))
     }
 
-    /// The id of the member that keeps this name over restarts.
+    /// The id of the static member with this instance id.
     fn holder_of(&self, instance: Option<&str>) -> Option<&str> {
         let has_it = |(_, member): &(&String, &Member)| {
             instance.is_some() && member.info.instance.as_deref() == instance
@@ -192,7 +192,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// Finds a member with the classic protocol, and notes that it runs.
+    /// Finds a member with the classic protocol, and extends its session.
     fn hear_classic(&mut self, client: CommitAs<'_>, now: Instant) -> Result<&mut Member, ErrorKind> {
         if self.holder_of(client.instance).is_some_and(|holder| holder != client.member) {
             return Err(ErrorKind::FencedInstance);
@@ -206,7 +206,7 @@ impl ConsumerGroup {
         Ok(member)
     }
 
-    /// A member with the classic protocol has committed offsets, so it runs.
+    /// Counts the commit of a member with the classic protocol as a heartbeat.
     pub fn classic_has_committed(&mut self, member: &str, now: Instant) {
         if let Some(member) = self.members.get_mut(member).filter(|member| member.info.classic.is_some()) {
             member.alive_until = Some(now + member.session());
@@ -220,7 +220,7 @@ impl ConsumerGroup {
         Ok((CONSUMER.to_owned(), protocol, assignment::write(&by_name(assigned, table)).into()))
     }
 
-    /// A member with the classic protocol shows that it runs.
+    /// Handles the heartbeat of a member with the classic protocol.
     ///
     /// # Errors
     /// If the member must join again. Only by joining can it give partitions back, or get more.

@@ -44,7 +44,7 @@ impl Arriving {
         hash
     }
 
-    /// The offset is stored, or has failed.
+    /// Removes an offset whose write has succeeded or failed.
     pub fn remove(&self, key: Key<'_>) {
         self.remove_hash(self.hasher.hash_one(key));
     }
@@ -80,7 +80,7 @@ pub trait CommitSink {
     fn committed(&self, ticket: u64, outcome: Result<(), ErrorKind>);
 }
 
-/// The coordinator of such commits.
+/// The coordinator that handles commits in place.
 pub trait Committer {
     /// The batch of a commit is durable, or has failed.
     fn stored(&self, batch: &[u8], is_durable: bool);

@@ -55,7 +55,7 @@ pub async fn describe(
     }))
 }
 
-/// Ends a transaction in these partitions, whatever its coordinator says. Returns a result for each.
+/// Ends a transaction in these partitions, without asking its coordinator. Returns a result for each.
 pub async fn end(
     shard: &Rc<Shard>,
     caller: &Caller,

@@ -62,8 +62,8 @@ pub struct TransactionCoordinator {
     /// The previous epoch of each producer: the one with which it asked for its current epoch, or that it had
     /// when its transaction timed out. A producer that does not know its current epoch asks with this one.
     asked_with: RefCell<BTreeMap<String, i16>>,
-    /// The producers whose epochs were used up, and what they got then. If that reply was lost, they ask
-    /// again.
+    /// The producers whose epochs were used up, each with the new id that it got. A producer asks again if
+    /// the reply with that id was lost.
     replaced: RefCell<BTreeMap<String, (Producer, Producer)>>,
     /// The ids whose transaction is open or not completely ended, and until when it may be open. The others
     /// need no ticks.
@@ -75,7 +75,8 @@ pub struct TransactionCoordinator {
     /// The ids whose last outcome may not be stored, because the journal has failed. Only the next start
     /// finds that out.
     doubtful: RefCell<BTreeSet<String>>,
-    /// The partitions that producers wait for. The first one that gets its turn stores them all.
+    /// The partitions that producers want to add to their transactions. The first request that gets its turn
+    /// stores them all.
     joining: RefCell<BTreeMap<(String, Producer), BTreeSet<Place>>>,
 }
 
@@ -128,7 +129,7 @@ impl Coordinator for TransactionCoordinator {
         transactions.iter().map(|(id, transaction)| encode(id, Some(transaction))).collect()
     }
 
-    /// Aborts transactions that take too long, goes on with those that are not completely ended, and forgets
+    /// Aborts transactions that take too long, continues those that are not completely ended, and forgets
     /// unused ids.
     async fn tick(self: &Rc<Self>) {
         for (id, until) in &*self.unended.borrow() {
@@ -151,8 +152,8 @@ impl Coordinator for TransactionCoordinator {
 }
 
 impl TransactionCoordinator {
-    /// Gives an id to a producer. An open transaction of an earlier one is aborted. `known` is what the
-    /// producer has, if it has the id already and wants a new epoch.
+    /// Gives an id to a producer. An open transaction of an earlier one is aborted. `known` is the producer
+    /// id and epoch of a producer that has the id already and wants a new epoch.
     ///
     /// # Errors
     /// If another producer has the id, or this cannot be stored now.
@@ -189,7 +190,7 @@ impl TransactionCoordinator {
                     last = self.store(id, decided(last, false, true)).await?;
                 }
                 if matches!(last.phase, Phase::Ending(_)) {
-                    // If this takes too long, the next tick goes on with it.
+                    // If this takes too long, the next tick continues it.
                     let finished = timeout(MARKED_WITHIN, self.finish(id, last)).await;
                     last = finished.map_err(|_| ErrorKind::ConcurrentTransactions)??;
                 }
@@ -212,8 +213,8 @@ impl TransactionCoordinator {
         Ok(next)
     }
 
-    /// A producer wants to write to these partitions in its transaction. If `adds` is false, it must have
-    /// added them before.
+    /// Adds these partitions to a producer's transaction. If `adds` is false, the producer must have added
+    /// them before.
     pub(crate) async fn join(
         self: &Rc<Self>,
         id: &str,
@@ -251,8 +252,8 @@ impl TransactionCoordinator {
         self.store(id, transaction).await.map(drop)
     }
 
-    /// A producer ends its transaction. If `renews` is true, it gets a new epoch for the next one. Returns
-    /// what the producer has from now on. Every partition has its marker then, if that is possible soon.
+    /// Ends a producer's transaction. If `renews` is true, the producer gets a new epoch for the next one.
+    /// Returns its id and epoch from now on, after all partitions have their markers or after a time-out.
     ///
     /// # Errors
     /// If the producer has no open transaction, or this cannot be stored now.
@@ -296,8 +297,8 @@ impl TransactionCoordinator {
         self.complete(turn, decided, producer).await
     }
 
-    /// Writes the markers of a transaction whose outcome is durable, and stores that this is done. It goes on
-    /// after the reply if that takes long; the next transaction waits for it.
+    /// Writes the markers of a transaction whose outcome is durable, and stores that this is done. If that
+    /// takes long, the work continues after the reply, and the next transaction waits for it.
     async fn complete(
         self: &Rc<Self>,
         turn: Turn,
@@ -497,7 +498,7 @@ impl TransactionCoordinator {
         self.store(id, ended).await
     }
 
-    /// Writes the markers of a transaction whose outcome is stored. Returns what it is after that.
+    /// Writes the markers of a transaction whose outcome is stored. Returns the ended transaction.
     async fn mark(&self, id: &str, transaction: Transaction) -> Result<Transaction, ErrorKind> {
         let Phase::Ending(is_commit) = transaction.phase else { return Ok(transaction) };
         if let Some(known) = self.transactions.borrow().get(id) {
@@ -519,7 +520,7 @@ impl TransactionCoordinator {
             let ending = left.into_iter().filter_map(|place| {
                 let (shard, log) = (Rc::clone(shard), self.log.id());
                 let found = locate(&shard, &place.0, place.1);
-                // A deleted topic needs no marker. But this node may only not have created the partition yet.
+                // A deleted topic needs no marker. But the partition may exist, and not be created here yet.
                 let is_needed = found.is_ok() || is_in_cluster(&shard, &place);
                 let ending = async move {
                     let (core, id) = found?;
@@ -544,7 +545,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Ends a transaction that takes too long, or goes on with one that is not completely ended.
+    /// Ends a transaction that takes too long, or continues one that is not completely ended.
     fn end_later(self: &Rc<Self>, id: &str) {
         let (this, id) = (Rc::clone(self), id.to_owned());
         spawn(async move {
@@ -560,14 +561,14 @@ impl TransactionCoordinator {
                     let Ok(stored) = this.store(&id, decided).await else { return };
                     transaction = stored;
                 }
-                // The producer was faster, and may have begun the next one.
+                // The producer has ended the transaction meanwhile, and may have begun the next one.
                 _ => return,
             }
             // If this fails, the next tick tries it again.
             if this.finish(&id, transaction).await.is_ok()
                 && let Some(epoch) = late
             {
-                // The producer may go on, as long as no other producer has the id.
+                // The producer may continue, as long as no other producer has the id.
                 this.asked_with.borrow_mut().insert(id, epoch);
             }
         })
@@ -575,7 +576,7 @@ impl TransactionCoordinator {
     }
 }
 
-/// Whether the cluster has a partition, also if this node could not take that over yet.
+/// Whether the cluster has a partition, even if this node has not created it yet.
 fn is_in_cluster(shard: &Shard, (topic, partition): &Place) -> bool {
     let Some(replicas) = shard.replicas() else { return false };
     let cluster = replicas.cluster();
@@ -584,7 +585,7 @@ fn is_in_cluster(shard: &Shard, (topic, partition): &Place) -> bool {
     ids.any(|id| cluster.partitions.contains_key(&id))
 }
 
-/// Lets the leader of a partition end a transaction there. The coordinator has this `log`.
+/// Lets the leader of a partition end a transaction there. `log` is the coordinator's log.
 async fn end_in(
     shard: &Shard,
     core: u32,
@@ -636,7 +637,7 @@ fn next_producer((id, epoch): Producer) -> Producer {
     if epoch == last_epoch() { (random_producer_id(random_u64()), 0) } else { (id, epoch) }
 }
 
-/// No producer gets this epoch. Instead, it gets a new id.
+/// The first epoch that no producer gets. A producer that would reach it gets a new id instead.
 fn last_epoch() -> i16 {
     shortened(i16::MAX, 300)
 }

@@ -1,4 +1,4 @@
-//! The errors in the answers of other nodes. They have Kafka's numbers, because the first nodes had those.
+//! The errors in the answers of other nodes. They keep Kafka's numbers, which the earliest nodes sent.
 
 use ringlog_broker_cluster::replica::transaction_requests::{FENCED_COORDINATOR, NOT_LEADER};
 

@@ -1,4 +1,4 @@
-//! A producer writes to a partition for the first time in its transaction. The coordinator must agree.
+//! Adds a partition to a transaction when the producer first writes to it. The coordinator must agree.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -86,11 +86,11 @@ pub(crate) struct JoinTransaction {
     pub partition: PartitionId,
 }
 
-/// Asks the coordinator of a transaction whether that has a partition of this shard. Returns false if the
-/// transaction has ended meanwhile: then the answer does not count.
+/// Asks the coordinator of a transaction whether the transaction includes a partition of this shard. Returns
+/// false if the transaction has ended meanwhile: then the answer does not count.
 ///
 /// # Errors
-/// If it does not have the partition, or there is no answer now.
+/// If the transaction does not include the partition, or there is no answer now.
 pub(crate) async fn join_transaction(shard: &Rc<Shard>, join: JoinTransaction) -> Result<bool, ErrorKind> {
     let (partition, (producer, _)) = (join.partition, join.producer);
     shard.joining().begin(partition, producer);

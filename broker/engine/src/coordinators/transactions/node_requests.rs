@@ -1,4 +1,4 @@
-//! What the nodes of a cluster ask each other about transactions, and for the audit topic.
+//! The requests between the nodes of a cluster, for transactions and for the audit topic.
 
 use std::rc::Rc;
 use std::sync::Arc;
