@@ -28,7 +28,7 @@ pub fn prefix(mirror: &str) -> String {
     format!("mirrored-acl.{mirror}/")
 }
 
-/// Makes the ACLs here like those of the source.
+/// Updates the ACLs here to match those of the source.
 pub async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
     let shard = &run.shard;
     let prefix = prefix(&run.mirror.name);
@@ -78,7 +78,7 @@ pub async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
     note(&removed, None).await
 }
 
-/// The keys of those ACLs of the source that this cluster is to have.
+/// The keys of the source's ACLs that this cluster should have.
 fn wanted(run: &Run, found: &DescribeAclsResponse) -> Result<BTreeSet<String>, String> {
     let topics = run.topics();
     let groups = pattern(&run.mirror.spec.groups)?;

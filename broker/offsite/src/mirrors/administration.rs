@@ -153,8 +153,8 @@ async fn created(shard: &Shard, name: &str, spec: MirrorSpec) -> Result<Mirror, 
     tried(shard, Mirror::new(name, MirrorStage::Running, spec), true).await
 }
 
-/// Checks a mirror against its source, and gives it the id of that cluster. A mirror that runs only reports
-/// the topics that it cannot have.
+/// Checks a mirror against its source, and gives it the id of that cluster. A topic that cannot be mirrored
+/// is an error only for a new mirror. A running mirror just reports it.
 async fn tried(shard: &Shard, mirror: Mirror, is_new: bool) -> Result<Mirror, TopicError> {
     check(&mirror.name, &mirror.spec).map_err(TopicError::Config)?;
     if shard.replicas().is_none() {

@@ -38,7 +38,7 @@ pub struct SourceLeader {
     pub topic: Uuid,
 }
 
-/// What a fetch has brought for one partition.
+/// The result of a fetch for one partition.
 pub struct Fetched {
     /// The offset that was asked for.
     pub from: i64,
@@ -65,7 +65,7 @@ struct State {
     source: Option<(i64, i64)>,
     /// When the copy last had all that the source had.
     complete_at: Option<Instant>,
-    /// The first and the last fetch that have brought nothing, because the copy is complete.
+    /// The times of the first and the last fetch that returned nothing, because the copy is complete.
     quiet: Option<(Instant, Instant)>,
     short_since: Option<Instant>,
     retry_at: Option<Instant>,
@@ -105,7 +105,7 @@ impl Copy {
         self.state.borrow().leader
     }
 
-    /// Whether the metadata of the source is needed to go on.
+    /// Whether the copy needs the metadata of the source to continue.
     pub fn needs_leader(&self) -> bool {
         self.leader().is_none() && !self.state.borrow().is_stopped
     }
@@ -115,7 +115,7 @@ impl Copy {
         state.is_compared &= state.leader.replace(leader) == Some(leader);
     }
 
-    /// Forgets the leader at the source, because that may have changed.
+    /// Forgets the leader at the source, because it may have changed.
     pub fn lose_leader(&self, why: &str) {
         self.state.borrow_mut().leader = None;
         self.pause(why);
@@ -228,7 +228,7 @@ impl Copy {
         state.is_compared && !state.is_stopped && shard.committed(log).durable_end >= end
     }
 
-    /// Appends what is new. `is_wanted` is called before each batch.
+    /// Appends the new batches of a fetch. `is_wanted` is called before each batch.
     pub async fn take(&self, fetched: Fetched, is_wanted: &dyn Fn() -> bool) {
         let Some(before) = self.state.borrow().tail else { return };
         let mut tail = before;
@@ -253,7 +253,7 @@ impl Copy {
         let mut is_first = true;
         for batch in split_batches(&fetched.batches) {
             let (header, bytes) = match batch {
-                // Kafka cuts the last batch of a reply off.
+                // Kafka may truncate the last batch of a reply.
                 Err(BatchError::Truncated { .. }) if !is_first => break,
                 Err(error) => return Err(unreadable(tail.end.max(fetched.from), &error)),
                 Ok(batch) => batch,
@@ -286,7 +286,7 @@ impl Copy {
                     (header.next_offset(), Some(header).filter(|last| last.record_count > 0));
             }
         }
-        // A source without any record still has its offsets.
+        // A source without any record may still have used offsets, so the copy fills them.
         if is_first && tail.is_blank() { self.fill(tail, fetched.from, is_wanted).await } else { Ok(()) }
     }
 
@@ -365,7 +365,7 @@ impl Copy {
             partition: log.id().partition,
             end: log.high_watermark(),
             source_end: state.source.map(|(_, end)| end),
-            // A fetch that waits for records has lost no time.
+            // A short lag is only the wait of a fetch for new records, so it is reported as 0.
             lag_ms: if lag < MIRROR_RETRY_AFTER { 0 } else { lag.as_millis() as u64 },
             is_stopped: state.is_stopped,
             error: state.error.clone(),
@@ -381,9 +381,9 @@ fn unreadable(offset: i64, why: &dyn std::fmt::Display) -> ImportError {
     ImportError::Invalid(format!("the batch at offset {offset} of the source cannot be copied: {why}"))
 }
 
-/// Whether the first batch that the source sends for the offset of the last copied one is that batch.
-/// Compaction removes batches and records on both sides, and keeps the offsets and the producer of a batch
-/// that stays.
+/// Whether `theirs`, the first batch that the source sends for the offset of the last copied batch, is that
+/// batch (`ours`). Compaction removes batches and records on both sides, but keeps the offsets and the
+/// producer of a batch that stays.
 fn is_same(ours: &BatchHeader, theirs: &BatchHeader, is_compacted: bool) -> bool {
     let frame =
         |one: &BatchHeader| (one.base_offset, one.last_offset_delta, one.producer_id, one.base_sequence);

@@ -1,4 +1,4 @@
-//! A mirror as the settings of the cluster have it.
+//! The definition of a mirror, as it is stored in the settings of the cluster.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -16,12 +16,12 @@ use ringlog_reactor::cold::ColdCollect;
 use ringlog_replication::cluster::settings::{MIRRORS, mirror_key};
 use serde::{Deserialize, Serialize};
 
-/// A mirror as the settings of the cluster have it, in JSON.
+/// The definition of a mirror, as it is stored in the settings of the cluster, in JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mirror {
     #[serde(skip)]
     pub name: String,
-    /// Grows with each change. The shards then restart the mirror, and their reports name the revision.
+    /// Grows with each change of the mirror. The shards then restart it, and their reports name the revision.
     pub revision: u64,
     #[serde(with = "Stage")]
     pub stage: MirrorStage,
@@ -169,7 +169,7 @@ mod tests {
         assert!(pattern("*").unwrap_err().contains("`.*` is any name") && pattern("a)|(b").is_err());
     }
 
-    /// Data directories and other releases have this text.
+    /// This text is stored in data directories, and other releases read it.
     #[test]
     fn the_stored_form_stays_the_same() {
         let spec = MirrorSpec { from: vec!["a:1".into()], topics: ".*".into(), ..MirrorSpec::default() };

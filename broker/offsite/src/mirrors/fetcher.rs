@@ -33,7 +33,7 @@ use super::topics::is_recreated;
 
 /// From this version on, a fetch names its topics by their ids.
 const WITH_IDS: i16 = 13;
-/// In place of a timestamp: the start and the end of a log.
+/// The special timestamps that ask for the start and the end of a log.
 const ENDS: [i64; 2] = [-2, -1];
 
 /// A partition in a fetch.
@@ -88,7 +88,7 @@ async fn list_partitions(run: &Run) {
             turn.step().await;
         }
     }
-    // The entry that has made this node a leader may have come together with the end of the mirror.
+    // The metadata update that made this node a leader may also have ended the mirror.
     if run.is_in_settings() {
         run.partitions.replace(all);
     }
@@ -236,7 +236,7 @@ async fn fetch(
     let asked_at = now();
     let reply = link.ask(version..=version, request).await?;
     check(reply.error_code)?;
-    // Without this wait, followers would fall back until they leave the in-sync set.
+    // Without this wait, followers would lag until they leave the in-sync set.
     let _committed_or_elapsed = timeout(MIRROR_RETRY_AFTER, committed(std::mem::take(uncommitted))).await;
     let mut open: BTreeMap<_, _> = asked
         .iter()

@@ -50,7 +50,7 @@ struct Found {
 }
 
 impl Found {
-    /// A message that says why the offsets and the starts may not be final. `None` if they have not changed.
+    /// Why the offsets and the starts may not be final, as a message. `None` if they have not changed.
     fn unsettled(&self, before: Option<&Found>) -> Option<String> {
         let Some(before) = before else {
             return Some("the offsets of the groups are being copied".to_owned());
@@ -63,7 +63,7 @@ impl Found {
         {
             return Some(format!("queue `{name}` still changes at the source; stop its workers there"));
         }
-        // A member commits what it has read when it leaves.
+        // An active member still commits its offsets when it leaves.
         let is_copied = |name: &&String| self.groups.contains_key(*name) || self.queues.contains_key(*name);
         self.active.iter().find(is_copied).map(|name| {
             format!("group `{name}` still has members at the source; stop its consumers there, or leave it out of --groups")
@@ -71,7 +71,7 @@ impl Found {
     }
 }
 
-/// Runs for as long as this revision of the mirror does.
+/// Copies the offsets in rounds, for as long as this revision of the mirror runs.
 pub async fn follow(run: Rc<Run>) {
     let mut source = Source::new(&run.shard, &run.mirror);
     let mut stored = ByGroup::new();
@@ -109,7 +109,7 @@ pub async fn follow(run: Rc<Run>) {
     }
 }
 
-/// The offsets at the source of the groups that belong into these logs, and what has failed.
+/// Reads at the source the offsets of the groups that these logs coordinate. Also returns the errors.
 async fn read(run: &Run, source: &mut Source, logs: &BTreeSet<PartitionId>) -> (Found, Vec<String>) {
     let mut found = Found::default();
     let mut problems = Vec::new();
@@ -204,7 +204,7 @@ async fn read_at(
     outcome
 }
 
-/// Stores the offsets that differ from those of the last time. Returns what has failed.
+/// Stores the offsets that have changed since the last round. Returns the errors.
 async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mut ByGroup) -> Vec<String> {
     stored.retain(|name, _| found.contains_key(name));
     let changed = Vec::from_iter(found.iter().filter(|(name, offsets)| stored.get(*name) != Some(offsets)));

@@ -26,7 +26,7 @@ static WORKERS: Workers = Workers::new("mirror", 1);
 /// A connection to one broker of a source.
 pub struct Link {
     stream: Stream,
-    /// The versions that the broker has of each request.
+    /// The versions that the broker supports, for each kind of request.
     versions: BTreeMap<i16, RangeInclusive<i16>>,
     correlation: i32,
 }
@@ -103,7 +103,7 @@ impl Link {
         Ok(reply.auth_bytes)
     }
 
-    /// The newest of these versions that the broker has.
+    /// The newest of these versions that the broker supports.
     pub fn version<R: Request>(&self, wanted: RangeInclusive<i16>) -> Result<i16, String> {
         let common = wanted
             .rev()

@@ -7,7 +7,7 @@
 //! the queues of the groups that it coordinates (`groups`, `queues`). The leader of the quorum creates the
 //! topics, copies the ACLs, and ends the mirror (`supervisor`).
 //!
-//! Invariant: a copy is a prefix of its source, or has stopped and says why. A mirror never cuts a log, and
+//! Invariant: a copy is a prefix of its source, or has stopped with a reason. A mirror never cuts a log, and
 //! deletes no topic. Tested by `a_mirror_stops_when_its_source_differs_and_deletes_nothing`.
 
 mod acls;

@@ -49,6 +49,6 @@ pub struct GroupProgress {
     pub round: u64,
     /// How many logs of groups the node has led.
     pub logs: u32,
-    /// A message that says why the offsets may not be final. Empty if they are as in the round before.
+    /// A message that explains why the offsets may not be final. Empty if they are as in the round before.
     pub unsettled: String,
 }

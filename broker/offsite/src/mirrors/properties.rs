@@ -126,7 +126,7 @@ impl Properties {
     }
 }
 
-/// A backslash stands for the letter after it.
+/// Removes the escapes: a backslash and the character after it stand for that character.
 fn unescaped(text: &str) -> String {
     let mut letters = text.chars();
     std::iter::from_fn(|| {
@@ -160,7 +160,7 @@ mod tests {
         assert!(error.contains("SCRAM-SHA-256"), "{error}");
     }
 
-    /// The allowed memory is for a regular expression.
+    /// The extra memory that the fuzzer allows is for a regular expression.
     #[test]
     fn fuzz_properties() {
         ringlog_fuzz::Target::new("properties").allowing(1 << 20, 64).seeds(FILES.map(Vec::from)).run(

@@ -38,7 +38,7 @@ pub struct SourceQueues {
     settings: Option<BTreeMap<String, String>>,
 }
 
-/// By the name of the group.
+/// The queues at the source, by the name of the group.
 pub type QueuesByGroup = BTreeMap<String, SourceQueues>;
 
 /// Whether a broker of the source can have queues.
@@ -112,7 +112,7 @@ fn read_starts(
     outcome
 }
 
-/// Makes the queues here like those of the source. Returns what has failed.
+/// Updates the queues here to match those of the source. Returns the errors.
 pub async fn store(run: &Run, found: &QueuesByGroup) -> Vec<String> {
     let mut problems = Vec::new();
     for some in Vec::from_iter(found).chunks(MIRRORED_GROUPS_AT_ONCE).take_while(|_| run.is_current()) {
@@ -133,7 +133,7 @@ async fn store_one(run: &Run, name: &str, queues: &SourceQueues) -> Result<(), Q
         Some(settings) => copied::configure(ByBroker, shard, name, settings.clone()).await,
         None => Ok(()),
     };
-    // A worker that joins at once would otherwise keep the settings from being copied.
+    // Configure a new queue first: a worker that joins at once would prevent the copy of the settings.
     if is_new {
         configure().await?;
     }

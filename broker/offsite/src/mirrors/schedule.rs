@@ -1,6 +1,6 @@
 //! The copy of the scheduled records of one partition, for as long as this node leads it.
 //!
-//! The schedule log is copied with its offsets, so the progress of the source holds here too. Nothing is
+//! The schedule log is copied with its offsets, so the progress of the source is valid here too. Nothing is
 //! delivered here until the mirror ends.
 //!
 //! Invariant: a progress of the source counts here only when each record that it has moved is committed here,
@@ -25,7 +25,7 @@ use ringlog_reactor::marks::{mutant, reached};
 use super::copy::{Copy, Fetched, SourceLeader};
 use super::progress::PartitionProgress;
 
-/// In place of an offset: this node has no schedule log, and only asks whether the source has one.
+/// A special offset: this node has no schedule log, and only asks whether the source has one.
 pub const WITHOUT_LOG: i64 = i64::MAX;
 
 /// The copy of the scheduled records of one partition.
@@ -36,7 +36,7 @@ pub struct ScheduleCopy {
     /// The progress that waits for its records. A newer progress does not replace it, or a copy that always
     /// has a lag would never apply any.
     pending: RefCell<Option<Pending>>,
-    /// The source's last answer had no schedule, or the progress that counts here.
+    /// Whether the source's last answer had no schedule, or had the same progress that applies here.
     is_like_source: Cell<bool>,
     error: RefCell<String>,
 }
@@ -45,7 +45,7 @@ struct Pending {
     progress: Progress,
     /// The start of the schedule log at the source.
     start: i64,
-    /// As in [`SourceSchedule`].
+    /// The ends of the source's log of records and of its schedule log, as in [`SourceSchedule`].
     ends: (i64, i64),
 }
 
@@ -94,8 +94,8 @@ impl ScheduleCopy {
         self.is_like_source.set(false);
     }
 
-    /// Appends what is new, and applies a progress whose records are here. `is_wanted` is called before each
-    /// step.
+    /// Appends the new batches, and applies a progress once its records are here. `is_wanted` is called
+    /// before each step.
     pub async fn take(
         &self,
         log: &Copy,

@@ -22,7 +22,7 @@ use super::schedule::{ScheduleCopy, WITHOUT_LOG};
 #[derive(Default)]
 pub struct ScheduleFetcher {
     next_at: Option<Instant>,
-    /// The broker is Kafka, or an earlier release.
+    /// The broker serves no schedules: it is Kafka, or an earlier release of Ringlog.
     has_none: bool,
 }
 

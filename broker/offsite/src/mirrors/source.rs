@@ -66,7 +66,7 @@ impl Source {
             Vec::from_iter(self.any.take().into_iter().chain(named).chain(self.brokers.values().cloned()));
         let mut first_error = None;
         for (at, address) in all.iter().enumerate() {
-            // The first connection may only have been idle for too long.
+            // Skip tried addresses, except the first: its connection may just have been idle too long.
             if all.get(1..at).is_some_and(|tried| tried.contains(address)) {
                 continue;
             }

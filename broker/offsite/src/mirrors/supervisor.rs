@@ -59,7 +59,7 @@ pub async fn supervise(run: Rc<Run>) {
     }
 }
 
-/// Makes topics and ACLs like those of the source. The error says why they differed before this call.
+/// Updates topics and ACLs to match the source. The error explains how they differed before this call.
 async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
     let plan = Plan::of(&run.shard, &run.mirror, source).await;
     let plan =
@@ -104,7 +104,7 @@ async fn promote(
     if !run.mirror.spec.groups.is_empty() {
         let nodes = Vec::from_iter(reports.of(&run.mirror).filter(|one| one.groups.round > 0));
         let first = rounds.insert(earlier.unwrap_or_default());
-        // The round that was going on then may have cut offsets to an earlier end.
+        // The round that ran when the partitions became complete may have capped offsets too low.
         let late = nodes
             .iter()
             .filter(|one| one.groups.round < *first.entry(one.node).or_insert(one.groups.round) + 2)

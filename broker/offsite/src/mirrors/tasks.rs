@@ -16,7 +16,7 @@ use super::registry::{Mirrors, Run};
 use super::{fetcher, groups, supervisor};
 
 impl Mirrors {
-    /// Begins and ends mirrors as the settings say, for as long as the node runs.
+    /// Begins and ends mirrors to match the settings, for as long as the node runs.
     #[boxed]
     pub async fn follow(&self) {
         loop {

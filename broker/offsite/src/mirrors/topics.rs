@@ -1,5 +1,5 @@
-//! Makes the topics of a mirror like those of its source: it creates them, and follows their partitions and
-//! settings. It deletes none.
+//! Keeps the topics of a mirror equal to those of its source: it creates them, and follows their partitions
+//! and settings. It deletes none.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -139,12 +139,12 @@ impl Plan {
         Ok(())
     }
 
-    /// Whether the topics are like those of the source already.
+    /// Whether the topics already match those of the source.
     pub fn is_empty(&self) -> bool {
         self.create.is_empty() && self.alter.is_empty() && self.grow.is_empty()
     }
 
-    /// Makes the changes. Returns the obstacles, and what has failed.
+    /// Makes the changes. Returns the obstacles, and the errors.
     pub async fn carry_out(mut self, shard: &Shard) -> Vec<String> {
         let decider = shard.decider();
         let names = self.create.iter().map(|one| &one.name).chain(self.alter.iter().map(|one| &one.name));
@@ -175,8 +175,8 @@ impl Plan {
     }
 }
 
-/// Retention must wait here for the queues that it waits for at the source, or it would remove their jobs. A
-/// queue that is not copied would keep all records forever.
+/// Leaves only the copied queues in `retention.queues`. Retention must wait for them, as at the source, or it
+/// would remove their jobs. A queue that is not copied would keep all records forever.
 fn keep_copied_queues(wanted: &mut Settings, mirror: &Mirror) -> Result<(), String> {
     let Some(mut names) = wanted.remove(RETENTION_QUEUES).filter(|_| !mirror.spec.groups.is_empty()) else {
         return Ok(());
@@ -193,7 +193,8 @@ fn name_of(topic: &MetadataResponseTopic) -> &str {
     topic.name.as_ref().map_or("", |name| name.as_str())
 }
 
-/// The wanted settings that differ from `present`. What an operator has named is always set.
+/// The wanted settings that differ from `present`. A setting that an operator has named is set even if it
+/// equals the default.
 fn differing(
     present: &Settings,
     wanted: Settings,
@@ -206,7 +207,7 @@ fn differing(
     })
 }
 
-/// A topic that exists already is taken over if it has never had a record.
+/// Checks that the mirror can take over an existing topic: the topic must never have had a record.
 async fn check_unused(shard: &Shard, here: &Arc<Topic>, partitions: u32) -> Result<(), String> {
     if let Some(other) = here.config.get(MIRROR_NAME) {
         return Err(format!("mirror `{other}` writes to it"));
@@ -222,7 +223,7 @@ async fn check_unused(shard: &Shard, here: &Arc<Topic>, partitions: u32) -> Resu
         shard.cores().call(core, async move |there: Rc<Shard>| has_schedule(&there, first)).await;
     let why = match found.values().any(|end| *end > 0) {
         true => "it exists here, and has records",
-        // The offsets of these scheduled records would be taken for those of the source's scheduled records.
+        // The offsets of these scheduled records would be confused with those at the source.
         false if is_scheduled != Some(false) => "it exists here, and may have scheduled records",
         false if here.partitions > partitions => "it exists here, with more partitions",
         false if found.len() < here.partitions as usize => {

@@ -16,7 +16,7 @@ use super::registry::Remote;
 use super::restores::Source;
 use super::stores::refused;
 
-/// Begins to check the newest point, unless a check goes on.
+/// Begins to check the newest point, unless a check is running.
 pub async fn begin(remote: &Rc<Remote>, reads: bool) -> Result<(), TopicError> {
     let Source { objects, mut points, .. } = Source::open(remote, None).await?;
     if let Some(own) = Definition::in_use(&remote.shard)?.filter(|own| own.mode == Mode::Active) {

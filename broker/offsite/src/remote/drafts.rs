@@ -3,7 +3,7 @@
 //! 1. `hold`: no transaction begins to commit, and those that have begun get all their markers.
 //! 2. `note_groups`: the offsets of groups, and the states of queues.
 //! 3. `note_ends`: the ends of the logs. The journals and the share are written in the background.
-//! 4. `release`: commits go on.
+//! 4. `release`: commits continue.
 //!
 //! Invariants:
 //! - No offset of a group and no state of a queue is after the end of its log, because it is noted first.
@@ -37,10 +37,10 @@ use ringlog_storage::{Partition, PartitionId};
 use super::journaling::{self, InProgress, Noted};
 use super::registry::Link;
 
-/// How often a shard looks whether the commits that have begun have ended.
+/// How often a shard checks whether the commits in progress have ended.
 const DRAINED_CHECKED_EVERY: Duration = Duration::from_micros(200);
 
-/// The points that a shard takes part in. Only the newest one goes on.
+/// The points that a shard takes part in. Only the newest one continues.
 #[derive(Default)]
 pub struct Drafts(RefCell<Option<Rc<Draft>>>);
 
@@ -96,7 +96,7 @@ async fn coordinators<T: Coordinator>(shard: &Shard, topic: &str) -> Vec<Rc<T>> 
 impl Draft {
     pub async fn hold(&self) {
         let shard = &self.link.shard;
-        // A log that is read for the first time would take too long later.
+        // Load the logs of groups now: their first read would take too long while commits are held.
         coordinators::<GroupCoordinator>(shard, GROUPS_TOPIC).await;
         let all = coordinators::<TransactionCoordinator>(shard, TRANSACTIONS_TOPIC).await;
         let commits = shard.commits(ByBroker);

@@ -60,7 +60,7 @@ pub async fn replace<E: Entry>(
     seen: Option<&E>,
     changes: Vec<(String, Option<String>)>,
 ) -> Result<(), TopicError> {
-    // A later release may have written more fields.
+    // Compare with the stored text, because a later release may have written more fields.
     let stored = shard.with_settings(ByBroker, |settings| settings.0.get(E::KEY).cloned());
     let is_seen = E::shared(shard)?.as_deref() == seen;
     if is_seen && shard.decider().replace_entries(vec![(E::KEY.to_owned(), stored)], changes).await? {
@@ -86,7 +86,7 @@ pub struct Definition {
     pub since_ms: i64,
     pub point_ms: u64,
     pub keep_ms: u64,
-    /// The bytes a second of each node for uploads, and for reads. 0: no limit.
+    /// Each node's limits for uploads and for reads, in bytes per second. 0: no limit.
     pub rates: [u64; 2],
 }
 
@@ -121,7 +121,7 @@ pub struct LastPoint {
     /// The time of the last point that was written.
     pub written_ms: Option<i64>,
     pub exact_ms: Option<i64>,
-    /// A message that says why the last written point is not exact. Empty if it is.
+    /// A message that explains why the last written point is not exact. Empty if it is.
     pub flaw: String,
 }
 
@@ -133,7 +133,7 @@ impl LastPoint {
     }
 }
 
-/// The restore that goes on. Its topics have the setting `remote.restored.from`.
+/// The restore in progress. Its topics have the setting `remote.restored.from`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restore {
     pub address: Address,

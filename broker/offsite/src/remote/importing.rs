@@ -3,7 +3,7 @@
 //! A log takes the old segments as its first branches, has empty batches at their offsets, and imports only
 //! the journals. A compacted log, a schedule and a topic from another store import all their batches.
 //!
-//! Invariant: the next leader can go on at any offset, because each step looks at the end of the log. Tested
+//! Invariant: the next leader can continue at any offset, because each step checks the end of the log. Tested
 //! by `a_restore_goes_on_whichever_nodes_and_calls_fail`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +42,7 @@ use super::registry::{Imported, Remote, Work};
 
 /// Why a log is not restored in this round.
 enum Failure {
-    /// The next round may work.
+    /// A temporary failure: the next round may succeed.
     Passing(String),
     /// An object is missing or corrupt.
     Lasting(String),
@@ -74,7 +74,7 @@ struct Log<'a> {
     is_by_reference: bool,
 }
 
-/// One attempt at everything that the shard has left.
+/// One attempt at all the work that the shard has left.
 struct Round<'a> {
     remote: &'a Remote,
     restore: &'a Restore,
@@ -162,7 +162,7 @@ impl<'a> Round<'a> {
         row.logs().map(log).collect()
     }
 
-    /// Restores the partitions that are left. Returns what has failed, with the old id of its log.
+    /// Restores the partitions that are left. Returns the failures, each with the old id of its log.
     async fn partitions(&self) -> Vec<(Option<PartitionId>, Failure)> {
         let is_compacted = |topic: &&ringlog_remote::point::Topic| {
             partition_config(&topic.config).is_ok_and(|config| config.compaction.is_some())
@@ -298,7 +298,7 @@ impl<'a> Round<'a> {
         let committed = |(old, partition, offset, metadata): &ringlog_remote::point::Offset| {
             let (topic, row) =
                 (self.topics.get(old)?, self.point.row(PartitionId { topic: *old, partition: *partition }));
-            // New records get the offsets after the end.
+            // Cap the offset at the restored end, because new records get the offsets after it.
             let offset = row.map_or(0, |row| row.records.end).min(*offset);
             let metadata = metadata.clone();
             let committed_ms = wall_clock_ms();

@@ -30,14 +30,14 @@ pub struct NotedLog {
 /// A partition at the moment of a point: its row, and the logs in it.
 pub type Noted = (Row, Vec<NotedLog>);
 
-/// Notes the end of a log that is prepared. The last result is false if the row cannot reach that end.
+/// Notes the end of a log that is prepared. The returned flag is false if the row cannot reach that end.
 pub fn note(link: &Link, log: &Rc<Partition>, number: u64) -> (LogRow, NotedLog, bool) {
     let leadership = link.leadership(log);
     let part = log.remote_part().expect("it is prepared").clone();
     let known = leadership.journaled.get().filter(|(_, end)| *end > part.end);
     let (first_point, journaled_end) = known.unwrap_or((number, part.end));
     let is_paused = log.config().is_copy_paused;
-    // The first backlog of a topic would be uploaded twice.
+    // A large backlog is left out of the journal, or it would be uploaded twice.
     let is_backlog = log.bytes_from(journaled_end).0 > MAX_JOURNALED_BYTES;
     let end = if is_paused || is_backlog {
         journaled_end

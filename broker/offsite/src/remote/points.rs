@@ -124,7 +124,7 @@ fn missing_log(shard: &Shard, topic: &str, took_part: impl Fn(PartitionId) -> bo
     (0..topic.partitions).find(|partition| !took_part(PartitionId { topic: topic.id, partition: *partition }))
 }
 
-/// A point with everything besides the shares.
+/// Creates a point with the metadata of the cluster, and without the shares.
 fn metadata(shard: &Shard) -> Point {
     let topics = all_topics(shard).into_iter().filter(|topic| is_restorable(&topic.name)).map(|topic| {
         let Topic { id, name, partitions, config } = Arc::unwrap_or_clone(topic);

@@ -114,7 +114,7 @@ async fn prepare(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), 
     for (name, old) in &point.groups {
         let old: Group =
             serde_json::from_value(old.clone()).map_err(|error| format!("group `{name}`: {error}"))?;
-        // Without a state, a queue repeats jobs and skips none.
+        // A queue without a stored state starts at the beginning: it repeats jobs, but skips none.
         let queue = |(id, entry): (&u64, &QueueEntry)| {
             Some((topics.get(id)?.id, QueueEntry { from: QueueStart::Begin, ..*entry }))
         };
@@ -242,7 +242,7 @@ async fn open_complete(shard: &Shard, restore: &Restore) -> Result<bool, TopicEr
 
 /// Whether a restore may write into a topic that exists.
 pub async fn may_take_over(shard: &Shard, restore: &Restore, here: &Topic, partitions: u32) -> bool {
-    // A topic of the broker comes back as soon as it is deleted.
+    // A topic of the broker cannot be deleted first, because the broker creates it again at once.
     let is_allowed = restore
         .topic
         .as_ref()

@@ -28,7 +28,7 @@ use super::entries::{Definition, Entry, LastPoint, Mode};
 pub struct Remote {
     pub(super) shard: Rc<Shard>,
     pub(super) link: RefCell<Option<Rc<Link>>>,
-    /// What this shard has done for the restore that goes on.
+    /// What this shard has done for the restore in progress.
     pub(super) imported: RefCell<Imported>,
     /// The last check that this node was asked for. Only on shard 0.
     pub(super) check: RefCell<Option<RemoteCheck>>,
@@ -123,7 +123,7 @@ pub struct Imported {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
-    /// By the id of the topic.
+    /// The reports of the topics, by topic id.
     pub topics: BTreeMap<u64, TopicReport>,
     pub problems: Vec<String>,
     pub imported: Imported,
@@ -202,7 +202,7 @@ impl Remote {
         }
     }
 
-    /// `None` without a store.
+    /// The figures for the metrics. `None` without a store.
     pub fn figures(&self) -> Option<Figures> {
         let link = self.link.borrow().clone()?;
         // If the entry is unreadable, the figures show that a point is overdue.
@@ -266,7 +266,7 @@ impl Link {
         checked
     }
 
-    /// As [`Link::check_own`], unless that has worked since about the last point.
+    /// As [`Link::check_own`], but skipped if that check has succeeded since about the last point.
     pub async fn check_lately(&self) -> Result<(), Error> {
         let every = Duration::from_millis(self.definition.borrow().point_ms.min(60_000));
         if self.checked_at.get().is_some_and(|at| at.elapsed() < every) {

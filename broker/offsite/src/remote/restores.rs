@@ -53,7 +53,7 @@ impl Source {
         let own = own.filter(|own| own.homes().iter().any(|home| all.contains(home)));
         let mut points = homes::points(&objects, &all).await.map_err(failed(&objects))?;
         if let Some(own) = &own {
-            // The collector may be deleting these.
+            // The collector may be deleting the expired points.
             points.drain(..collector::expired(&points, own.home, own.keep_ms as i64));
         }
         let is_own = own.is_some_and(|own| points.iter().all(|point| own.homes().contains(&point.name.home)));
@@ -106,7 +106,7 @@ impl Source {
         Err(refused(why))
     }
 
-    /// A note, if the operator may mean an earlier topic with the name of the present one.
+    /// A note for the operator, if an earlier topic had the same name and may be the one that is meant.
     async fn predecessor(&self, shard: &Shard, spec: &RestoreSpec, chosen: &Point) -> Option<String> {
         let present = named(shard, spec.topic.as_ref().filter(|_| spec.at_ms.is_none())?)?;
         chosen.topics.iter().find(|one| one.id == present.id)?;
@@ -171,7 +171,7 @@ impl Source {
     }
 }
 
-/// Says that no point has a topic, and which of `names` may be meant.
+/// The message that no point has the topic. It suggests those of `names` that may be meant.
 fn not_found(spec: &RestoreSpec, names: &BTreeSet<String>, has_partial: bool) -> String {
     let topic = spec.topic.as_deref().unwrap_or_default();
     let is_similar = |name: &&String| {
@@ -202,7 +202,7 @@ pub fn listed(point: &Listed<PointName>) -> RestorePoint {
     RestorePoint { time_ms: point.name.time_ms, is_exact: point.name.is_exact }
 }
 
-/// Begins a restore. The cluster goes on with it by itself.
+/// Begins a restore. The cluster continues it in the background.
 pub async fn begin(remote: &Remote, spec: RestoreSpec) -> Result<RemoteReply, TopicError> {
     let shard = &remote.shard;
     let seen = Definition::of(shard)?;

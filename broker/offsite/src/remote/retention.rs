@@ -18,14 +18,14 @@ fn is_expired(link: &Link, log: &Partition, time_ms: i64) -> bool {
     time_ms < i64::MAX && log.config().retention_ms.is_some_and(is_over)
 }
 
-/// How many bytes the whole log has more than it must keep.
+/// The number of bytes by which the whole log exceeds its retention size.
 fn spare_bytes(log: &Partition, part: &RemotePart) -> u64 {
     log.config()
         .retention_bytes
         .map_or(0, |kept| (part.bytes + log.bytes_from(part.end).0).saturating_sub(kept))
 }
 
-/// Whether a listing may find segments that can go.
+/// Whether a listing may find segments that retention can remove.
 pub fn is_due(link: &Link, one: &Leadership) -> bool {
     let log = &one.log;
     let listed = one.listed.get();
@@ -40,10 +40,10 @@ pub fn is_due(link: &Link, one: &Leadership) -> bool {
             || has_changed && spare_bytes(log, &part) > 0)
 }
 
-/// Moves the start after the segments that are too old, or more than the log may keep.
+/// Moves the start past the segments that are too old, or that exceed the log's retention size.
 pub async fn apply(link: &Link, one: &Leadership) -> Result<(), Error> {
     let log = &one.log;
-    // A store that fails must not keep the log from its uploads.
+    // Set the time first, so that a listing that fails is not repeated at once and does not block uploads.
     one.listed.set(Some((now(), 0)));
     let known = log.remote_part().expect("it has a job").clone();
     let mut walk = Walk::new(&link.objects, log.id(), &known, 0);

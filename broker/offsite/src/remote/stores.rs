@@ -1,9 +1,9 @@
-//! Gives a cluster its object store, changes it, and takes it away.
+//! Sets, changes and unsets the object store of a cluster.
 //!
 //! Invariants:
 //! - An address has one cluster that writes. Another one takes it over only on an operator's request, after
 //!   the points of the first have stopped.
-//! - A cluster keeps its store while that has records that no disk has.
+//! - A cluster keeps its store while the store has records that no disk has.
 //!
 //! Tested by `a_store_that_cannot_work_is_refused_with_its_cause`.
 
@@ -31,7 +31,7 @@ use super::requests::{Reply, Request, ask, nodes, reports};
 const DEFAULT_POINT_MS: u64 = 60_000;
 const DEFAULT_KEEP_MS: u64 = 24 * 60 * 60 * 1000;
 const LEAST_POINT_MS: u64 = 1_000;
-/// The limit exists because the collector reads each kept point.
+/// The most restore points that are kept. The limit exists because the collector reads each of them.
 const MOST_KEPT_POINTS: u64 = 50_000;
 /// The time that a point may take, for the check whether a cluster has stopped.
 const POINT_TAKES_MS: i64 = 5_000;
@@ -78,8 +78,8 @@ pub fn read_only(shard: &Shard, address: Address, adopted: Vec<u64>) -> Definiti
     }
 }
 
-/// If the newest point of these homes is so young that its cluster may still run: its time, and for how many
-/// milliseconds no other must appear.
+/// Checks whether the newest point of these homes is so recent that its cluster may still run. If so, returns
+/// the time of that point, and the milliseconds during which no newer point must appear.
 pub async fn wait_for_silence(objects: &Objects, all: &[u64]) -> Result<Option<(i64, u64)>, Error> {
     let points = homes::points(objects, all).await?;
     let Some(newest) = points.last() else { return Ok(None) };
@@ -197,7 +197,7 @@ fn with_settings(mut next: Definition, spec: &RemoteSpec) -> Result<Definition, 
     }
 }
 
-/// Whether the cluster goes on in its home at this address. A copy of the store at another address will do.
+/// Whether the cluster can continue in its home at this address, which may be a copy of the store.
 async fn is_own(shard: &Shard, objects: &Objects, known: Option<&Definition>) -> Result<bool, TopicError> {
     let Some(known) = known else { return Ok(false) };
     let needed =

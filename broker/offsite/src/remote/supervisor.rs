@@ -59,7 +59,7 @@ async fn make_points(remote: &Remote, link: &Link, made: &Notify) {
     }
 }
 
-/// The collector begins directly after a point, when the store is known to belong to this cluster.
+/// Runs the collector. It begins directly after a point, when the store is known to belong to this cluster.
 async fn collect_twice_a_period(remote: &Remote, link: &Link, made: &Notify) {
     let shard = &link.shard;
     let mut next = None::<Instant>;
@@ -80,7 +80,7 @@ async fn collect_twice_a_period(remote: &Remote, link: &Link, made: &Notify) {
             reached("objects collected");
             tracing::info!(objects, "objects that no restore point needs were deleted");
         }
-        // Without expired points, a round has cost one listing.
+        // A round without expired points costs only one listing, so the next one comes sooner.
         let parts = if outcome.is_ok_and(|objects| objects > 0) { 2 } else { 20 };
         next = Some(now() + Duration::from_millis(definition.keep_ms / parts));
     }

@@ -1,4 +1,4 @@
-//! Begins and ends the tasks of a shard for the object store, as the settings say.
+//! Begins and ends the tasks of a shard for the object store, to match the settings.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::registry::{Link, Remote, Work};
 use super::{importing, supervisor, uploads};
 
 impl Remote {
-    /// Runs for as long as the node does.
+    /// Starts and ends the tasks when the settings change, for as long as the node runs.
     #[boxed]
     pub async fn follow(self: Rc<Self>) {
         let mut known_definition = Ok(None);
@@ -79,7 +79,7 @@ impl Remote {
         self.link.replace(Some(link));
     }
 
-    /// All shards of the node share a rate.
+    /// The limiter for a rate, which all shards of the node share. `None`: there is no limit.
     fn rate(&self, kind: usize, bytes_a_second: u64) -> Option<Rate> {
         let buckets = &self.shard.security().node().remote_buckets;
         let bucket = (bytes_a_second > 0).then(|| buckets.by_key(kind, bytes_a_second as f64))?;

@@ -34,7 +34,7 @@ use super::entries::Mode;
 use super::registry::{Leadership, Link, Remote, TopicReport, Work, durable_end};
 use super::retention;
 
-/// What a log needs.
+/// The work that a log needs next.
 #[derive(Clone, Copy)]
 enum Job {
     Segment,
