@@ -7,7 +7,7 @@ use std::rc::Rc;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{Task, spawn};
 
-/// Spawns [`Shard::acknowledge`]. If the store fails, the task goes on with `after_failure`.
+/// Spawns [`Shard::acknowledge`]. If the store fails, the task continues with `after_failure`.
 pub fn spawn_acks(shard: Rc<Shard>, after_failure: Pin<Box<dyn Future<Output = ()>>>) -> Task<()> {
     spawn(async move {
         shard.acknowledge().await;

@@ -18,7 +18,7 @@ use ringlog_reactor::Notify;
 pub struct Forwarding {
     from: ConnectionId,
     caller: Arc<Caller>,
-    /// By number: the size of the request, and the memory permit of a large one.
+    /// The requests in flight, by number: the size of each, and the memory permit of a large one.
     under_way: RefCell<BTreeMap<u64, (usize, Option<ReassemblyPermit>)>>,
     next: Cell<u64>,
     handled: Notify,
@@ -28,7 +28,7 @@ pub struct Forwarding {
 }
 
 impl Forwarding {
-    /// Without requests.
+    /// Creates the state for a client with no requests in flight.
     pub fn new(from: ConnectionId, caller: Arc<Caller>) -> Forwarding {
         Forwarding {
             from,

@@ -93,9 +93,9 @@ pub struct Receiver<'a> {
 
 /// Received bytes that belong to no frame yet.
 enum ReceivedBytes {
-    /// In a receive buffer of the core, starting at this index.
+    /// The bytes are in a receive buffer of the core, starting at this index.
     Received(RecvBuf, usize),
-    /// In memory of its own.
+    /// The bytes have their own memory.
     Kept(Bytes),
 }
 
@@ -271,7 +271,7 @@ impl<'a> Receiver<'a> {
         })
     }
 
-    /// Moves on after a frame was executed.
+    /// Moves past a frame that was executed.
     fn advance(&mut self, front: Front) {
         self.verdict = None;
         match front.is_reassembled {
@@ -386,7 +386,7 @@ impl<'a> Receiver<'a> {
     /// Sends the waiting frame to the core that must handle it.
     async fn forward(&mut self, to: u32) -> Result<(), Ending> {
         if self.parts.shard.security().has_quotas() {
-            // The other core may hold earlier requests, and cannot see that the client has gone.
+            // The other core may delay earlier requests, and cannot see that the client has gone.
             let bytes = self.front.expect("its frame waits").header.frame_len();
             while timeout(QUOTA_WINDOW / 10, self.parts.forwarding.wait_for_room(bytes)).await.is_err() {
                 self.check_client_is_there()?;

@@ -17,7 +17,7 @@ pub struct Renewal {
 }
 
 impl Renewal {
-    /// The authentication is valid until then.
+    /// Sets the time at which the authentication expires.
     pub fn set_end(&self, end: Option<Instant>) {
         self.end.set(end);
         self.changed.notify_all();

@@ -32,7 +32,7 @@ pub type Outcome = Result<Handled, Refused>;
 /// The request has ended with an error, which is already in the client's outbox.
 pub struct Refused;
 
-/// How far a handler has come with a request.
+/// The progress of a handler with a request.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Handled {
     /// The request is done, or a task will reply later.

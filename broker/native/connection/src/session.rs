@@ -96,17 +96,17 @@ pub struct Session {
     version: u16,
     /// The client, and its quotas.
     pub throttle: Throttle,
-    /// Only on the core that has the socket.
+    /// The renewal of the authentication. Used only on the core that has the socket.
     pub renewal: Renewal,
-    /// For metrics.
+    /// The times of the requests, for metrics.
     pub timing: Timing,
     outbox: Rc<Outbox>,
     handles: RefCell<Vec<Option<OpenPartition>>>,
     free_slots: RefCell<Vec<u32>>,
     /// The id and the epoch of the producer whose transaction has joined a partition, by its slot.
     joined: RefCell<BTreeMap<usize, (i64, i16)>>,
-    /// The ends that the client knows, if ends of transactions come after the last record: the offset after
-    /// that record, and the end of the log.
+    /// The ends that were reported to the client, for logs that end with transaction markers: the offset
+    /// after the last record, and the end of the log.
     told_ends: RefCell<BTreeMap<PartitionId, (i64, i64)>>,
     subscriptions: RefCell<BTreeMap<u32, Subscription>>,
     parked: RefCell<BTreeMap<u64, Task<()>>>,
@@ -150,14 +150,14 @@ impl Session {
         self.version
     }
 
-    /// Who the client is.
+    /// The client's identity.
     pub fn caller(&self) -> &Arc<Caller> {
         &self.throttle.caller
     }
 
-    /// Waits for the first part of the pause of a quota, and states the whole pause before that. The frame is
-    /// also a probe: the end of the stream cannot arrive while the kernel of a client that has gone has more
-    /// requests to send, but that kernel answers any byte with a reset.
+    /// Sends the client the length of its quota pause, and then waits for the first part of that pause. The
+    /// frame is also a probe. If the client has gone and its kernel still has requests to send, the end of
+    /// the stream cannot arrive, but that kernel answers any byte with a reset.
     pub async fn wait_for_quota(&self, rate: Rate) {
         let pause_ms = self.throttle.stated_ms(rate).unsigned_abs();
         if self.version >= PAUSES_VERSION && pause_ms > 0 {
@@ -171,12 +171,12 @@ impl Session {
         &self.outbox
     }
 
-    /// Whether the client has looked for a newer leader.
+    /// Tracks whether the client has looked for a newer leader for long enough to read here.
     pub fn last_resort(&self) -> &LastResort {
         &self.last_resort
     }
 
-    /// The client gets `records_end` as the end of a partition whose log ends at `log_end`.
+    /// Notes that the client gets `records_end` as the end of a partition whose log ends at `log_end`.
     #[inline]
     pub fn told_end(&self, partition: PartitionId, records_end: i64, log_end: i64) {
         let mut told = self.told_ends.borrow_mut();
@@ -186,7 +186,7 @@ impl Session {
         }
     }
 
-    /// Whether the client may mean the end of the log with this offset.
+    /// Whether this offset was reported to the client as the end of the log, and the log has not grown since.
     pub fn is_at_end(&self, partition: &LedPartition, offset: i64) -> bool {
         self.told_ends.borrow().get(&partition.id()) == Some(&(offset, partition.log_end()))
     }
@@ -405,7 +405,7 @@ impl Session {
         self.outbox.push_pieces(std::iter::once(encode_jobs(worker, jobs, payload).freeze()).chain(batches));
     }
 
-    /// A reply that [`AckSink::ack_due`] has announced is sent now.
+    /// Notes that a reply that [`AckSink::ack_due`] has announced is sent now.
     pub fn one_acked(&self) {
         debug_assert!(self.acks_due.get() > 0, "each acknowledgement was due");
         let left = self.acks_due.get() - 1;

@@ -9,7 +9,7 @@ use ringlog_broker_base::meters::{Listener, Meters, RequestKind};
 use ringlog_protocol::{ErrorCode, Kind};
 use ringlog_reactor::{Instant, now, turn_began};
 
-/// This protocol, in the counts of requests.
+/// Identifies this protocol in the metrics of requests.
 pub struct Native;
 
 impl RequestKind<Native> for Kind {
@@ -30,12 +30,12 @@ pub struct Timing {
 }
 
 impl Timing {
-    /// For a new session.
+    /// Creates the timing of a new session.
     pub fn new(meters: &Rc<Meters>) -> Timing {
         Timing { meters: Rc::clone(meters), current: Cell::default(), waiting: RefCell::default() }
     }
 
-    /// A handler is called, perhaps again for the same request.
+    /// Notes that a handler is called, perhaps again for the same request.
     pub fn begin(&self, number: u32, kind: Kind) {
         if self.current.get().is_none() {
             self.meters.requested(kind);
@@ -43,7 +43,7 @@ impl Timing {
         }
     }
 
-    /// The handler is done with the request.
+    /// Notes that the handler is done with the request.
     pub fn end(&self) {
         if let Some((number, kind, began)) = self.current.take()
             && !matches!(kind, Kind::Produce | Kind::Credit | Kind::Want)
@@ -58,7 +58,7 @@ impl Timing {
         u64::from(micros(began)) << 32 | u64::from(number)
     }
 
-    /// The produce with this ticket gets its reply next. Returns its number.
+    /// Records the latency of the produce with this ticket, before its reply. Returns its request number.
     pub fn redeem(&self, ticket: u64, error: Option<ErrorCode>) -> u32 {
         let after = Duration::from_micros(micros(now()).wrapping_sub((ticket >> 32) as u32).into());
         self.record(Kind::Produce, after, error);
@@ -67,7 +67,7 @@ impl Timing {
         ticket as u32
     }
 
-    /// A reply is in the outbox. Later frames of a subscription have the same number, and are not counted.
+    /// Records the latency of a reply. Later frames of a subscription have the same number, and do not count.
     pub fn replied(&self, number: u32, error: Option<ErrorCode>) {
         let request = match self.current.get() {
             Some((current, kind, began)) if current == number => self.current.take().and(Some((kind, began))),
@@ -82,7 +82,7 @@ impl Timing {
     }
 }
 
-/// The value wraps after 71 minutes, and no request waits for so long.
+/// A time in microseconds. The value wraps after 71 minutes, and no request waits that long.
 fn micros(at: Instant) -> u32 {
     (at.as_nanos() / 1_000) as u32
 }

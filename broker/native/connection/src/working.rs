@@ -1,4 +1,4 @@
-//! What a session keeps of a worker of a queue.
+//! The state that a session keeps for a worker of a queue.
 
 use std::cell::{Cell, OnceCell};
 

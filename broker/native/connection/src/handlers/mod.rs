@@ -1,4 +1,4 @@
-//! The handlers that a record passes. Each decodes the request, calls one operation, and encodes the result.
+//! The handlers on a record's path. Each decodes the request, calls one operation, and encodes the result.
 
 pub mod fetch;
 pub mod produce;

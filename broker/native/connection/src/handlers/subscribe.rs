@@ -41,7 +41,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
     Ok(Handled::Done)
 }
 
-/// Refuses a subscription whose id is in use, or one too many.
+/// Refuses a subscription if its id is in use, or if the session has too many subscriptions.
 pub fn check_room(request: &Request<'_>) -> Result<(), Refused> {
     let (session, id) = (request.session, request.number());
     let message = match session.credit(id).is_some() || session.working(id).is_some() {
