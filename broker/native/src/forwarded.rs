@@ -57,7 +57,7 @@ impl ForwardedClients {
         client.arrived.notify_all();
     }
 
-    /// The client's core has taken these replies.
+    /// Notes that the client's core has taken this many bytes of replies.
     pub fn replies_taken(&self, client: ConnectionId, bytes: usize) {
         if let Some(Served { client, .. }) = self.clients.borrow().get(&client) {
             client.reply_bytes.set(client.reply_bytes.get() - bytes);

@@ -148,8 +148,8 @@ async fn read_hello(
     }
 }
 
-/// Whether a client sends a request of Kafka, which begins with its length in network order. As a length of
-/// ours, that would be at least 64 KiB, and no `Hello` is so long.
+/// Whether a client sends a request of Kafka, which begins with its length in network order. Read as the
+/// length of a native frame, that would be at least 64 KiB, and no `Hello` is that long.
 fn is_of_kafka(received: &[u8]) -> bool {
     received.len() >= 4 && received.starts_with(&[0, 0]) && received[..4] != [0; 4]
 }

@@ -15,7 +15,7 @@ use crate::handshake::{self, Introduced};
 /// Waits for the `Hello`, and counts the connection. `None`: it is refused.
 pub async fn admit(shard: &Rc<Shard>, stream: &Stream, caller: Caller) -> Option<Introduced> {
     let cores = shard.cores();
-    // The TLS of this stream is that between nodes, so its certificate says nothing about the user.
+    // This stream uses the TLS between nodes, so its certificate does not identify the user.
     let introduced =
         handshake::receive_secured(stream, &caller, Ok(caller.clone()), cores.count(), shard.security())
             .await?;

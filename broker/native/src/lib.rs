@@ -1,7 +1,7 @@
 //! Internal to Ringlog: the API of this crate changes without notice.
 //!
 //! Ringlog's own protocol: the handshake, the table of requests, and their handlers. The crate in
-//! `connection/` serves a client with this table, and has the handlers that a record passes.
+//! `connection/` serves a client with this table, and has the handlers on the path of a record.
 #![forbid(unsafe_code)]
 
 mod core;

@@ -53,7 +53,7 @@ pub async fn admit(
     None
 }
 
-/// `request` gets the number of the request that an error is for.
+/// Runs the SASL exchange. `request` is set to the number of the request that an error belongs to.
 async fn log_in(
     stream: &Stream,
     security: &Security,
@@ -107,7 +107,7 @@ async fn answer(
     Ok((reply.freeze(), answer.done))
 }
 
-/// Renews an authentication. Other requests go on meanwhile.
+/// Renews an authentication. Other requests are served meanwhile.
 pub fn handle(request: Request<'_>) -> Outcome {
     let asked: Authenticate = request.message()?;
     let session = request.session;

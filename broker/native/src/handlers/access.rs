@@ -18,7 +18,7 @@ use ringlog_security::sasl::credential::Credential;
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();
 
-/// Lists, changes or tests.
+/// Lists or changes users, ACLs and quotas, or tests a permission.
 pub fn handle(request: Request<'_>) -> Outcome {
     match request.message()? {
         AccessRequest::Users => {
@@ -51,8 +51,8 @@ pub fn handle(request: Request<'_>) -> Outcome {
     }
 }
 
-/// A change must run to its end even if the client disconnects. Until then, it counts as a request of the
-/// client.
+/// Runs the work in the background, and replies. A change must run to its end even if the client disconnects.
+/// Until then, it counts as a request of the client.
 fn answer(
     request: &Request<'_>,
     work: impl AsyncFnOnce(&Shard, &Caller) -> Result<AccessReply, NotChanged> + 'static,

@@ -68,7 +68,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
             let owned = owned.map(|owned| owned.into_iter().map(id).collect());
             let host = request.session.caller().host();
             let heartbeat = Heartbeat { member, epoch, client, host, owned, ..Heartbeat::default() };
-            // The log has the time as an i32.
+            // The log stores this time as an `i32`.
             let rebalance = Some(rebalance_ms.min(i32::MAX as u32)).filter(|ms| *ms > 0);
             let rebalance = rebalance.map(|ms| Duration::from_millis(ms.into()));
             let heartbeat = Heartbeat { instance, rebalance, takes_over: is_first, ..heartbeat };
@@ -141,7 +141,7 @@ fn heard(Heard { epoch, next, partitions }: Heard) -> GroupReply {
 }
 
 /// Checks the topics of a commit, and leaves out the offsets of deleted topics: they would skip the first
-/// records of a new topic with the same name. Ids only grow.
+/// records of a new topic with the same name. Topic ids only grow, so a higher id means a new topic.
 fn require_offsets(
     request: &Request<'_>,
     offsets: Vec<GroupOffset>,
@@ -171,7 +171,7 @@ fn commit_in_place(
     Some(())
 }
 
-/// `is_first`: only the offsets of partitions that have none are stored.
+/// Commits offsets. With `is_first`, only for the partitions that have no offset yet.
 async fn commit(
     shard: &Shard,
     group: AllowedGroup,
@@ -189,7 +189,7 @@ async fn commit(
         offsets::commit(&groups, group.by_name(), client, new).await
     };
     match ask(shard, group.by_name(), work).await {
-        // The client is no member, and there are some.
+        // The client is not a member, and the group has members.
         Err(ErrorKind::UnknownMember) if is_outside => Err(ErrorKind::GroupInUse),
         done => done.map(|()| GroupReply::Done),
     }
@@ -214,7 +214,7 @@ async fn commit_in_transaction(
     ask(shard, group.by_name(), work).await.map(|()| GroupReply::Done)
 }
 
-/// A negative offset means that the group forgets the one that it has.
+/// Converts an offset of a request. A negative offset deletes the group's offset for that partition.
 fn new_offset(shard: &Shard, one: &AllowedOffset) -> Result<(AllowedPlace, Option<Committed>), ErrorKind> {
     let new = offsets::new_offset(shard, (one.by_name(), one.partition as i32), (one.offset, -1), "")?;
     let (place, new) = offsets::into_owned(new);

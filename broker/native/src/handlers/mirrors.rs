@@ -8,7 +8,7 @@ use ringlog_protocol::messages::{MirrorAction, MirrorReply, MirrorRequest};
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();
 
-/// Replies with the mirrors, or after a change with none.
+/// Replies with the mirrors. The reply to a change has an empty list.
 pub fn handle(request: Request<'_>) -> Outcome {
     let MirrorRequest { name, action } = request.message()?;
     if action == MirrorAction::Describe {

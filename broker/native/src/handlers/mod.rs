@@ -1,6 +1,6 @@
 //! The handlers, one file for each kind of request. Each decodes the request, calls one operation, and
-//! encodes the result. The request table calls them on the shard that must handle the request.
-//! The handlers that a record passes are in `connection/src/handlers/`.
+//! encodes the result. The request table calls them on the shard that must handle the request. The handlers
+//! on the path of a record are in `connection/src/handlers/`.
 
 pub mod access;
 pub mod cluster;

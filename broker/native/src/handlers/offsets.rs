@@ -1,4 +1,4 @@
-//! ListOffsets: the offset that a position means now.
+//! ListOffsets: the current offset of a position, such as a time or an end of the log.
 
 use ringlog_broker_engine::ops::offsets::{Resolved, resolve};
 use ringlog_broker_native_connection::request::{Outcome, Request};

@@ -75,7 +75,7 @@ fn add(request: &Request<'_>, found: OpenPartition) -> Result<(u32, Opened), Ref
     Ok((handle, opened))
 }
 
-/// The ack level of a topic, as the wire has it.
+/// The ack level of a topic, in its form on the wire.
 fn wire_ack(ack: TopicAck) -> Ack {
     match ack {
         TopicAck::Disk => Ack::Disk,

@@ -9,7 +9,7 @@ use ringlog_protocol::messages::{Operate, OperateReply};
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();
 
-/// Replies with the state, or after a change with an empty one.
+/// Replies with the state of the cluster. The reply to a change has an empty state.
 pub fn handle(request: Request<'_>) -> Outcome {
     let done = |()| OperateReply::default();
     match request.message()? {

@@ -118,7 +118,7 @@ fn answer(
     })
 }
 
-/// As [`answer`]. The change goes on if the client disconnects, because all cores must learn of it.
+/// As [`answer`]. The change continues if the client disconnects, because all cores must learn of it.
 fn change(
     request: &Request<'_>,
     work: impl AsyncFnOnce(&Shard, &Arc<Caller>) -> Result<(), QueueError> + 'static,

@@ -16,7 +16,7 @@ pub const FILE: &str = file!();
 pub fn handle(request: Request<'_>) -> Outcome {
     let DescribeReplicas { topic_id } = request.message()?;
     let (shard, caller) = (request.shard, request.session.caller());
-    // Without the name, which the client does not know.
+    // The error leaves out the topic's name, which the client does not know.
     let refuse = |_| request.refuse(ErrorKind::TopicDenied);
     let topic = shard.topics().borrow().find(topic_id).cloned();
     match topic {

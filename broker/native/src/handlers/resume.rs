@@ -1,4 +1,4 @@
-//! Resume: a named producer goes on after a crash.
+//! Resume: a named producer continues after a crash.
 
 use ringlog_broker_engine::ops::producers::begin_epoch;
 use ringlog_broker_native_connection::request::{Outcome, Request};

@@ -1,4 +1,4 @@
-//! Transaction and Join: producers that write to several partitions all or nothing.
+//! Transaction and Join: producers that write to several partitions atomically.
 
 use std::rc::Rc;
 
@@ -59,7 +59,7 @@ pub fn handle_join(request: Request<'_>) -> Outcome {
     request.park(async move |shard, session, number| {
         let joined = loop {
             match transaction.join(&shard, (producer, epoch), &partition).await {
-                // The answer does not count.
+                // The transaction has ended before the answer came, so ask again.
                 Ok(false) => {}
                 Ok(true) => break Ok(()),
                 Err(code) => break Err(code),
