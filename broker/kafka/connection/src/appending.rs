@@ -108,7 +108,7 @@ async fn correct_batch(
 ) -> Result<Bytes, Refusal> {
     let limit = partition.config().max_decompressed_bytes as usize;
     on_worker(batch.clone(), move |batch| correct(batch, limit)).await.map_err(|_| {
-        // A field that is corrupted in transit looks the same. Then the client sends the batch again.
+        // Corruption in transit also ends here. Report it, so that the client sends the batch again.
         let damage = BatchHeader::parse(batch).and_then(|header| verify_crc(&header, batch)).err();
         damage.map_or_else(|| refusal(error), |damage| refusal(&ProduceError::from(Unreadable::from(damage))))
     })

@@ -8,7 +8,7 @@ use ringlog_security::access::{Resource, ResourceKind};
 
 use super::client::Call;
 
-/// The bits, if the client has asked for them.
+/// The bits of the allowed operations, if the client has asked for them.
 pub fn allowed(call: &Call, is_asked: bool, resource: Resource<'_>) -> i32 {
     let possible: &[_] = match resource.0 {
         _ if !is_asked => return i32::MIN,

@@ -38,7 +38,7 @@ impl Broker {
 /// The brokers that Kafka's clients see: one for each node.
 pub struct Brokers {
     nodes: BTreeMap<u32, Broker>,
-    /// The nodes that do not run. Tools ask all brokers that are named, and fail if one does not answer.
+    /// The nodes that do not run. Tools ask every broker in the metadata, and fail if one does not answer.
     down: BTreeSet<u32>,
 }
 
@@ -53,7 +53,7 @@ impl Brokers {
                 .into_iter()
                 .collect_cold(),
             Some(layout) => {
-                // Without contact, this node does not know who runs, and its clients need the others.
+                // Without quorum contact, this node cannot know which nodes run, and its clients need them.
                 let is_down = |node: &&u32| **node != own && !layout.is_active(**node) && shard.has_contact();
                 down.extend(layout.nodes().keys().filter(is_down));
                 let nodes = layout.nodes().iter();
@@ -89,7 +89,7 @@ impl Brokers {
         self.nodes.contains_key(&node)
     }
 
-    /// The broker of a node. `None` if that lacks the listener.
+    /// The broker of a node. `None` if the node lacks the listener.
     pub fn find(&self, node: u32) -> Option<Broker> {
         self.nodes.get(&node).cloned()
     }

@@ -51,7 +51,7 @@ pub struct Core {
     pub share_members: RefCell<Members>,
     /// Fetches of clients on other cores that wait for records here.
     pub(crate) watches: FetchWaits,
-    /// Batches on their way to other cores, and from them.
+    /// The batches that this core passes to other cores, or gets from them.
     pub(crate) parcels: Rc<Parcels>,
     /// The fetch sessions of the clients.
     pub(crate) sessions: SessionBudget,
@@ -68,7 +68,7 @@ pub struct Core {
 }
 
 impl Core {
-    /// A core without clients.
+    /// Creates the state of a core, with no clients yet.
     pub(crate) fn new(services: &Services, config: &NodeConfig) -> Rc<Core> {
         Rc::new(Core {
             shard: services.get(),
@@ -111,7 +111,7 @@ pub(crate) struct Client {
     pub session: RefCell<FetchSession>,
     /// The client's share session. A request takes it out while it runs.
     pub share: Cell<Option<Box<ShareSession>>>,
-    /// Whether the client has looked for newer leaders.
+    /// Tracks whether the client has looked for newer leaders for long enough to read here.
     pub last_resort: Rc<LastResort>,
 }
 
@@ -125,7 +125,7 @@ impl Client {
         Rc::clone(&throttle)
     }
 
-    /// Each request has the client's name, which seldom changes.
+    /// Updates the client's name. Each request has the name, which seldom changes.
     pub fn set_name(&self, name: &str) {
         let mut caller = self.caller.borrow_mut();
         if caller.client != name {
@@ -155,7 +155,7 @@ pub struct Call {
     pub kind: ApiKey,
     /// The version of the request.
     pub version: i16,
-    /// Whether the client has looked for newer leaders.
+    /// Tracks whether the client has looked for newer leaders for long enough to read here.
     pub last_resort: Rc<LastResort>,
 }
 
@@ -220,7 +220,7 @@ impl Call {
         self.core.transactions.of(*id).await.map_err(code_of)
     }
 
-    /// Whether the client may read where other nodes may lead now.
+    /// Whether the client may read here, although other nodes may be the leaders now.
     pub fn is_last_resort(&self) -> bool {
         !self.shard().has_contact() && self.last_resort.is_reached()
     }

@@ -115,7 +115,7 @@ impl Connection {
             let served = served_by_node(self.table, core.shard.has_queues());
             note(&ending, &served, &caller.borrow(), core.shard.security());
         }
-        // The connection counts until other cores no longer keep its batches.
+        // The connection still counts as open while other cores hold its batches.
         Box::pin(self.client.settle()).await;
         self.client.replies.end();
         let finish = async {
@@ -159,8 +159,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Begins a request of which `in_place` batches have their slots. Also returns whether it is the last
-    /// one.
+    /// Begins a request whose first `in_place` batches already have slots in the reply queue. Also returns
+    /// whether it is the last request of the connection.
     async fn begin(
         &self,
         next: Next,
@@ -193,7 +193,7 @@ impl Connection {
     }
 }
 
-/// Waits for the answers, and passes them to the sender. That closes the connection with the outbox.
+/// Waits for the answers, and passes them to the sender. Closing the outbox closes the connection.
 async fn answer(client: Rc<Client>) {
     while let Some(reply) = client.replies.next().await {
         match reply {

@@ -31,16 +31,16 @@ pub type Whole = Pin<Box<dyn Future<Output = Result<Bytes, RequestError>>>>;
 
 /// Where a request runs, and its handler.
 pub enum Runs {
-    /// Before the table, in `login.rs`.
+    /// The request is handled in `login.rs`, before the table is used.
     Login,
     /// On the core that has the client's socket. The next request of the client begins when its batches are
     /// in the log.
     Produce,
-    /// On the same core. The reply has slices of the log.
+    /// On the core that has the client's socket. The reply has slices of the log.
     Fetch,
-    /// On the same core, which has the share session of the client.
+    /// On the core that has the client's socket, and so its share session.
     Share,
-    /// As a whole on one core.
+    /// The whole request runs on one core.
     On(Place, fn(Call, Request) -> Whole),
 }
 
@@ -51,11 +51,11 @@ pub enum Place {
     Socket,
     /// The controller's core.
     Controller,
-    /// The core of the coordinator of a group, which is the first field.
+    /// The core of the coordinator of a group, whose name is the request's first field.
     Group,
-    /// The core of the coordinator of a group, which is the second field.
+    /// The core of the coordinator of a group, whose name is the request's second field.
     SecondGroup,
-    /// The core of the coordinator of a transactional id, which is the first field.
+    /// The core of the coordinator of a transactional id, which is the request's first field.
     Transaction,
 }
 
@@ -147,7 +147,7 @@ pub(crate) async fn begin(
         }
     };
     let answer = match memory {
-        // A join waits for other members without its request.
+        // A join releases the memory of its request, because it waits for other members.
         Some(memory) if *kind != ApiKey::JoinGroup => Box::pin(async move {
             let _memory = memory;
             answer.await
@@ -164,7 +164,7 @@ async fn answer_on(
     call: Call,
     request: Request,
 ) -> Result<Reply, RequestError> {
-    // If there is no such core, this one says so.
+    // If no core has the log, this core returns the error.
     let owner =
         |topic, name: &str| log_of(call.shard(), topic, name).map_or(call.shard().index(), |(core, _)| core);
     let there = match place {

@@ -1,4 +1,4 @@
-//! Kafka's errors for those of the broker.
+//! Converts the errors of the broker to Kafka's error codes.
 
 use ringlog_broker_engine::ops::error::ErrorKind::{self, *};
 use ringlog_broker_engine::ops::error::HasKind;
@@ -11,7 +11,7 @@ use ringlog_protocol::TopicName;
 pub struct Refusal {
     /// Kafka's error.
     pub code: Code,
-    /// A message for people.
+    /// A human-readable message.
     pub message: String,
 }
 
@@ -132,7 +132,7 @@ pub fn number_and_message(done: Result<(), Refusal>) -> (i16, Option<StrBytes>) 
     done.err().map_or((0, None), |Refusal { code, message }| (code.code(), Some(message.into())))
 }
 
-/// The error for a topic that does not exist. After an error about the name, clients give up.
+/// The error for a topic that does not exist. An invalid name has its own error, after which clients give up.
 pub fn for_missing_topic(name: &str) -> Code {
     if TopicName::check(name).is_ok() { Code::UnknownTopicOrPartition } else { Code::InvalidTopicException }
 }
@@ -151,8 +151,8 @@ pub fn for_readers(error: &impl HasKind) -> Code {
 pub fn for_clients(request: ApiKey, version: i16, error: impl IntoCode) -> Code {
     let code = error.into_code();
     match (request, code) {
-        // A producer whose transaction took too long aborts it and goes on. If another one has its id, the
-        // coordinator answers with the stronger error.
+        // A producer whose transaction took too long aborts it and continues. If another producer has its id,
+        // the coordinator answers with the stronger error.
         (ApiKey::Produce | ApiKey::TxnOffsetCommit, Code::ProducerFenced) => Code::InvalidProducerEpoch,
         (ApiKey::InitProducerId, Code::ProducerFenced) if version < 4 => Code::InvalidProducerEpoch,
         (ApiKey::AddPartitionsToTxn | ApiKey::AddOffsetsToTxn | ApiKey::EndTxn, Code::ProducerFenced)
@@ -160,17 +160,17 @@ pub fn for_clients(request: ApiKey, version: i16, error: impl IntoCode) -> Code 
         {
             Code::InvalidProducerEpoch
         }
-        // The record or the offset is not a part of the transaction. Newer clients abort that and go on, and
-        // older ones give up (KIP-890).
+        // The record or the offset is not a part of the transaction. Newer clients abort the transaction and
+        // continue, and older ones give up (KIP-890).
         (ApiKey::Produce, Code::InvalidTxnState) if version >= 11 => Code::TransactionAbortable,
         (ApiKey::TxnOffsetCommit, Code::InvalidTxnState) if version >= 4 => Code::TransactionAbortable,
         (ApiKey::ListOffsets, Code::OffsetNotAvailable) if version < 5 => Code::LeaderNotAvailable,
-        // Java's tools try again only after these.
+        // Java's tools retry only after these errors.
         (ApiKey::ListGroups, Code::NotCoordinator) => Code::CoordinatorNotAvailable,
         (ApiKey::ListTransactions, Code::NotCoordinator | Code::CoordinatorNotAvailable) => {
             Code::CoordinatorLoadInProgress
         }
-        // Producers send the batch again after this one, without asking for the leader before.
+        // After this error, producers send the batch again without looking up the leader first.
         (ApiKey::Produce, Code::NotCoordinator | Code::CoordinatorNotAvailable) => Code::NotEnoughReplicas,
         (ApiKey::Produce, Code::ConcurrentTransactions) if version < 12 => Code::NotEnoughReplicas,
         // Only clients of the newer protocol for groups know epochs.
@@ -180,7 +180,7 @@ pub fn for_clients(request: ApiKey, version: i16, error: impl IntoCode) -> Code 
     }
 }
 
-/// The error for a queue that cannot be created. Members give up after one that they do not expect.
+/// The error for a queue that cannot be created. Members give up after an error that they do not expect.
 pub fn for_share_groups(error: impl HasKind) -> Refusal {
     match error.kind() {
         ErrorKind::GroupInUse => Refusal::new(Code::GroupIdNotFound, error),
@@ -192,7 +192,7 @@ pub fn for_share_groups(error: impl HasKind) -> Refusal {
     }
 }
 
-/// The request is wrong.
+/// The error for an invalid request.
 pub fn invalid(message: &str) -> Refusal {
     Refusal::new(Code::InvalidRequest, message)
 }

@@ -1,9 +1,9 @@
 //! Serves the frequent requests directly from the receive buffer, if this core has their partitions or their
 //! group. That needs no allocation, no task and no mailbox. Batches for other cores go into `parcels.rs`.
 //!
-//! Invariant: this refuses nothing and waits for nothing. A request that needs more goes the general way, by
-//! `dispatch.rs`; a produce does so from the first batch that needs more. So both ways give the same answers.
-//! A fetch is an exception: both ways use its handler, which may refuse its session or wait for records.
+//! Invariant: this refuses nothing and waits for nothing. A request that needs more takes the general path,
+//! through `dispatch.rs`; a produce does so from the first batch that needs more. So both paths give the same
+//! answers. A fetch is an exception: both paths use its handler, which may refuse its session or wait.
 //! Tested by `both_ways_give_the_same_answers`, `one_core_and_several_give_the_same_answers_to_fetches` and
 //! `heartbeats_in_place_keep_members_of_both_protocols_in_their_groups`.
 
@@ -58,7 +58,8 @@ pub fn take(client: &Rc<Client>, request: &[u8]) -> Taken {
     taken.flatten().map_or(Taken::First(0), |()| Taken::Whole)
 }
 
-/// Whether the client has its earlier name, room for a reply, and no quota for requests or this rate.
+/// Whether a request may be served in place: the client's name is unchanged, there is room for a reply, and
+/// the client has no quota for requests or for this rate.
 fn is_usual(client: &Client, name: &str, rate: Rate) -> bool {
     client.caller.borrow().client == name
         && client.replies.has_room()
@@ -115,7 +116,7 @@ fn take_commit(client: &Client, asked: &OffsetCommit<'_>, request: &[u8]) -> Opt
         (Rc::clone(&client.replies) as _, ticket),
     )?;
     shard.meters().requested(ApiKey::OffsetCommit);
-    // The reply names the partitions again.
+    // Keep a copy of the request, because the reply repeats its partitions.
     let mut memory = client.core.commits.borrow_mut();
     memory.extend_from_slice(request);
     client.replies.add_in_place(Waiting::Commit { request: memory.split().freeze(), ticket, outcome: None });
@@ -158,7 +159,7 @@ fn append(client: &Client, asked: &Produce<'_>, batch: produce::Batch<'_>, ack: 
         return None;
     }
     if owner != shard.index() {
-        // Only the general way lets a partition join a transaction, and has these refusals.
+        // Only the general path adds a partition to a transaction, and refuses these batches.
         let is_plain = asked.transaction.is_none() && !is_internal(batch.topic);
         if !is_plain || !(1..=PASSED_BATCH_BYTES).contains(&records.len()) {
             return None;
@@ -168,7 +169,7 @@ fn append(client: &Client, asked: &Produce<'_>, batch: produce::Batch<'_>, ack: 
         return Some(());
     }
     let partition = led(shard, id).ok()?;
-    // The slot is there first, because a batch that was sent again can be acknowledged at once.
+    // The slot is added first, because a batch that was sent again can be acknowledged at once.
     let ticket = replies.add_slot(partition.topic_name(), batch.partition);
     match append_at_once(shard, &partition, (records, ack), replies, ticket) {
         Some(AtOnce::Stored(stored)) => replies.fill(ticket, Ok(stored)),

@@ -1,4 +1,4 @@
-//! Refuses a reader that knows another leader epoch than that of the partition (KIP-320).
+//! Refuses a reader whose leader epoch differs from the partition's (KIP-320).
 
 use ringlog_kafka::Code;
 

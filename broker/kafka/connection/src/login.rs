@@ -32,7 +32,7 @@ pub enum Step {
     Serve(Request),
     /// Sends this reply. With it, the authentication may be complete.
     Reply(Bytes, Option<Caller>),
-    /// Sends this reply, and ends.
+    /// Sends this reply, and closes the connection.
     Last(Bytes),
 }
 
@@ -85,7 +85,7 @@ pub async fn log_in(
 }
 
 impl<'a> Dialogue<'a> {
-    /// For a new connection.
+    /// Creates the authentication state of a new connection.
     pub fn new(security: &'a Security, served: &'a [Served]) -> Dialogue<'a> {
         Dialogue { security, served, state: State::Idle, is_raw: false, has_served: false }
     }
@@ -123,7 +123,7 @@ impl<'a> Dialogue<'a> {
                 let asked: SaslAuthenticateRequest = request.body()?;
                 match self.authenticate(&asked.auth_bytes, &Caller { client, ..caller.clone() }).await {
                     Ok((reply, done)) => Step::Reply(encode(version, correlation, &reply)?, done),
-                    // Clients try it again if the connection is closed without an answer.
+                    // Clients retry the authentication if the connection is closed without an answer.
                     Err(Refused::Undecided) => return Err(Ending::LoginRefused),
                     Err(Refused::Failed) => {
                         let reply = refused!(SaslAuthenticateResponse::default(), Refusal::new(code, FAILED));
@@ -135,7 +135,7 @@ impl<'a> Dialogue<'a> {
         })
     }
 
-    /// Whether [`take`](Dialogue::take) would pass a request on that is not part of an authentication.
+    /// Whether [`take`](Dialogue::take) would accept a request that is not part of an authentication.
     pub fn passes(&mut self, caller: &Caller) -> bool {
         !self.is_raw && self.has_served && self.admit(caller).is_ok()
     }
@@ -157,7 +157,7 @@ impl<'a> Dialogue<'a> {
         Ok(())
     }
 
-    /// After an error the connection stays open: franz-go tries its next mechanism on it.
+    /// Handles SaslHandshake. The connection stays open after an error: franz-go tries its next mechanism.
     fn begin(&mut self, asked: &SaslHandshakeRequest, caller: &Caller) -> SaslHandshakeResponse {
         let may_renew = matches!(caller.proof, Proof::Login(_));
         let is_possible = caller.listener.authentication != Mode::Off

@@ -1,10 +1,11 @@
-//! Passes small batches to the cores that own their partitions, while the connection goes on reading. All
-//! that a core has for another one in a turn is one message, a parcel: batches, and outcomes of earlier ones.
+//! Passes small batches to the cores that own their partitions, while the connection continues to read. A
+//! core collects its data for another core during a turn, and sends it as one message, a parcel: batches, and
+//! the outcomes of earlier batches.
 //!
 //! Invariants:
 //! - The batches of a connection reach each partition in their order. If one must wait, the later ones for
 //!   that core wait too. Other connections do not.
-//! - A request that takes the general way begins only after [`Parcels::settle`].
+//! - A request that takes the general path begins only after [`Parcels::settle`].
 //! - Each batch gets one outcome, unless the node stops.
 //!
 //! Tested by `both_ways_give_the_same_answers` and `batches_for_another_core_share_their_messages`.
@@ -37,7 +38,7 @@ use super::reply_queue::{Outcome, ReplyQueue};
 /// A core keeps this many empty parcels, each with memory for at most two batches of the largest size.
 const SPARE_PARCELS: usize = 16;
 
-/// What one core has for another one.
+/// One message from a core to another core.
 #[derive(Default)]
 struct Parcel {
     batches: Vec<Passed>,
@@ -59,7 +60,7 @@ struct Passed {
     length: usize,
 }
 
-/// What a connection of another core has here that is not done yet.
+/// A step of a connection on another core that waits here for its turn.
 enum Queued {
     Batch(usize, NewBatch),
     Settling(mailbox::Sender<()>),
@@ -71,11 +72,11 @@ struct Lane {
     cores: Cores,
     to: u32,
     spare: Rc<RefCell<Vec<Parcel>>>,
-    /// The next parcel.
+    /// The parcel that is being filled, and is sent next.
     open: RefCell<Option<Parcel>>,
     /// A task sends the next parcel. So a core that hangs delays only the parcels for that core.
     is_sending: Cell<bool>,
-    /// By the number of the connection. Each queue has a task.
+    /// The waiting steps, by the number of their connection. Each queue has a task.
     queues: RefCell<BTreeMap<u64, VecDeque<Queued>>>,
     this: Weak<Lane>,
 }
@@ -83,7 +84,7 @@ struct Lane {
 /// The parcels of one core.
 pub struct Parcels {
     shard: Rc<Shard>,
-    /// By shard.
+    /// One lane for each shard, by its number.
     lanes: Vec<Rc<Lane>>,
     /// The slots of this core's batches that have no outcome yet.
     passed: RefCell<Slab<(Rc<ReplyQueue>, u64)>>,
@@ -133,7 +134,7 @@ impl Parcels {
         all_done.recv().await;
     }
 
-    /// A parcel has arrived.
+    /// Handles a parcel from another core.
     fn unpack(&self, from: u32, mut parcel: Parcel) {
         let (lane, mut bytes) = (&self.lanes[from as usize], &parcel.bytes[..]);
         for passed in parcel.batches.drain(..) {
@@ -149,7 +150,7 @@ impl Parcels {
             let (replies, ticket) = self.passed.borrow_mut().remove(key);
             replies.finish(ticket, outcome);
         }
-        // The next parcel takes this memory back, so cores seldom free that of others.
+        // The next parcel returns this memory, so a core seldom frees memory of another core.
         let mut spare = lane.spare.borrow_mut();
         if spare.len() < SPARE_PARCELS && parcel.bytes.capacity() <= 2 * PASSED_BATCH_BYTES {
             parcel.bytes.clear();
@@ -163,7 +164,7 @@ impl Lane {
         self.this.upgrade().expect("a lane that is used exists")
     }
 
-    /// Adds something to the next parcel. That leaves when the tasks that are ready now have run.
+    /// Adds something to the next parcel. The parcel is sent when the tasks that are ready now have run.
     fn add(&self, add: impl FnOnce(&mut Parcel)) {
         add(self.open.borrow_mut().get_or_insert_with(|| self.spare.borrow_mut().pop().unwrap_or_default()));
         if !self.is_sending.replace(true) {
@@ -205,7 +206,7 @@ impl Lane {
         }
     }
 
-    /// Appends the queued batches of a connection on the general way, which can wait, correct and refuse.
+    /// Appends the queued batches of a connection on the general path, which can wait, correct and refuse.
     async fn work_off(self: Rc<Self>, shard: Rc<Shard>, connection: u64) {
         let next = || self.queues.borrow_mut().get_mut(&connection)?.pop_front();
         while let Some(queued) = next() {

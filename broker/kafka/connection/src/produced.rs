@@ -21,7 +21,7 @@ use super::reply::Reply;
 #[derive(Clone, Debug)]
 pub struct RefusedBatch {
     pub refusal: Refusal,
-    /// The records that are the reason, by their indexes in the batch. If there are none, all are.
+    /// The indexes in the batch of the records that caused the refusal. Empty means all records.
     pub records: Vec<i32>,
 }
 

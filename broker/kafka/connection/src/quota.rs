@@ -21,10 +21,10 @@ use super::reply::{Answer, Reply};
 
 /// The shortest and the longest wait for the answer to a probe.
 const PROBE_WAIT: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(200));
-/// The first byte of a reply below 16 MiB: the highest one of its length.
+/// The first byte of any reply below 16 MiB: the highest byte of its length.
 const FIRST_BYTE: &[u8] = &[0];
 
-/// The quota of a request that is no produce and no fetch. The quota of requests applies to all kinds.
+/// The quota of a request other than a produce or a fetch. The quota of requests applies to all kinds.
 pub fn rate_of(kind: ApiKey) -> Rate {
     match kind {
         ApiKey::CreateTopics | ApiKey::CreatePartitions | ApiKey::DeleteTopics => Rate::Mutations,
@@ -32,7 +32,7 @@ pub fn rate_of(kind: ApiKey) -> Rate {
     }
 }
 
-/// The pause for the reply to a request that is no produce and no fetch, in milliseconds.
+/// The pause for the reply to a request other than a produce or a fetch, in milliseconds.
 pub fn stated_ms(call: &Call) -> i32 {
     Throttle::new(call.shard().security(), Arc::clone(&call.caller)).stated_ms(rate_of(call.kind))
 }
@@ -70,7 +70,7 @@ pub async fn hold_produce(client: &Client, acks: i16, bytes: usize) -> Result<Ad
     // socket answers any byte with a reset, so the first byte of the reply is sent early.
     client.outbox.push_pieces([Bytes::from_static(FIRST_BYTE)]);
     client.outbox.drained().await;
-    // A client that leaves during this wait is missed, so it is a small part of the whole one.
+    // A client that disconnects during this wait is not noticed, so the wait is a small part of the pause.
     sleep((waited / 100).clamp(PROBE_WAIT.0, PROBE_WAIT.1)).await;
     if client.stream.has_peer_closed() && !mutant("gone-client-served") {
         client.throttle().refund(Rate::Produce, bytes);
@@ -80,7 +80,7 @@ pub async fn hold_produce(client: &Client, acks: i16, bytes: usize) -> Result<Ad
 }
 
 impl Admitted {
-    /// Leaves out of the reply what the client has already.
+    /// Removes the first byte from the reply, if the probe has already sent it.
     pub fn complete(self, reply: impl Future<Output = Reply> + 'static) -> Answer {
         if !self.has_first_byte {
             return Box::pin(reply);

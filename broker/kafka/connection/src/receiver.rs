@@ -29,7 +29,7 @@ pub enum Ending {
     /// The client is not authenticated, or its authentication has expired.
     #[error("{0}")]
     Login(&'static str),
-    /// The log has the reason.
+    /// The authentication was refused. The reason is in the broker's log.
     #[error("its login was refused")]
     LoginRefused,
     /// The socket failed.
@@ -204,18 +204,18 @@ impl<'a> Receiver<'a> {
             if bytes.len() < memory.bytes().min(length) {
                 return Ok(None);
             }
-            // The bytes have this memory until the next step has more.
+            // The buffer keeps this permit until the next step has a larger one.
             drop(earlier.replace(memory));
         }
     }
 }
 
-/// The length of the request at the start of `bytes`, if that much is there.
+/// The length of the request at the start of `bytes`, if the length field has arrived.
 fn length_in(bytes: &[u8]) -> Option<i32> {
     bytes.first_chunk().map(|length| i32::from_be_bytes(*length))
 }
 
-/// The request at the start of `bytes` without its length, if all of it is there.
+/// The request at the start of `bytes` without its length, if all of it has arrived.
 fn whole(bytes: &[u8]) -> Option<&[u8]> {
     let length = usize::try_from(length_in(bytes)?).ok()?;
     bytes[LENGTH_BYTES..].get(..length)

@@ -18,7 +18,7 @@ pub enum Reply {
     Sent,
     /// The client wants no reply.
     None,
-    /// Kafka's way to say that a request without a reply has failed: the connection ends.
+    /// Closes the connection, which is how Kafka reports the failure of a request that has no reply.
     Close(String),
 }
 
@@ -31,7 +31,7 @@ impl From<Bytes> for Reply {
 /// A future that gives the reply to a request.
 pub type Answer = Pin<Box<dyn Future<Output = Reply>>>;
 
-/// This protocol, in the counts of requests.
+/// Identifies this protocol in the metrics of requests.
 pub struct Kafka;
 
 impl RequestKind<Kafka> for ApiKey {

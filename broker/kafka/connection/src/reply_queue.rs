@@ -37,7 +37,7 @@ const KEPT: usize = 64;
 
 /// A request that waits for its reply.
 pub enum Waiting {
-    /// With the kind of the request, for metrics. SASL messages have none.
+    /// The future of the reply, and the kind of the request for metrics. SASL messages have no kind.
     Later(Answer, Option<ApiKey>),
     InPlace(InPlace),
     /// A commit of offsets that was taken in place.
@@ -74,7 +74,7 @@ struct Slot {
 pub struct ReplyQueue {
     outbox: Rc<Outbox>,
     meters: Rc<Meters>,
-    /// With the times of their arrival.
+    /// The waiting requests, each with its time of arrival.
     requests: RefCell<VecDeque<(Waiting, Instant)>>,
     slots: RefCell<VecDeque<Slot>>,
     /// The ticket of the first slot.
@@ -93,7 +93,7 @@ pub struct ReplyQueue {
 }
 
 impl ReplyQueue {
-    /// For a new connection.
+    /// Creates the empty queue of a new connection.
     pub fn new(outbox: &Rc<Outbox>, meters: &Rc<Meters>) -> Rc<ReplyQueue> {
         let (outbox, meters) = (Rc::clone(outbox), Rc::clone(meters));
         Rc::new(ReplyQueue {
@@ -125,7 +125,7 @@ impl ReplyQueue {
         }
     }
 
-    /// Whether another request may be taken in place. One that is not waits in [`ReplyQueue::add`].
+    /// Whether another request may be taken in place. Other requests wait in [`ReplyQueue::add`].
     pub fn has_room(&self) -> bool {
         self.slots.borrow().len() + self.requests.borrow().len() < MAX_PENDING_ACKS && !self.outbox.is_full()
     }
@@ -205,7 +205,7 @@ impl ReplyQueue {
         let (mut requests, mut slots) = (self.requests.borrow_mut(), self.slots.borrow_mut());
         while let Some((request, arrived)) = requests.front() {
             if self.is_working.get() && !mutant("in-place-reply-overtakes") {
-                // The answer that the task works on may wait for this.
+                // The answer that the task works on may be waiting for a next request.
                 return self.has_work.notify_all();
             }
             if !is_ready(request, &slots) {
@@ -242,7 +242,7 @@ impl ReplyQueue {
         }
     }
 
-    /// The client sends no more requests.
+    /// Notes that the client sends no more requests.
     pub fn end(&self) {
         self.is_last.set(true);
         self.has_work.notify_all();
@@ -324,7 +324,7 @@ fn is_ready(request: &Waiting, slots: &VecDeque<Slot>) -> bool {
     match request {
         Waiting::Later(..) => true,
         Waiting::Commit { outcome, .. } => outcome.is_some(),
-        // The slots of one commit are filled from the first to the last.
+        // Check the last slot first: one commit fills its slots from the first to the last.
         Waiting::InPlace(produce) => slots.range(..produce.batches).rev().all(|slot| slot.outcome.is_some()),
     }
 }
@@ -348,7 +348,7 @@ impl AckSink for ReplyQueue {
 
 impl CommitSink for ReplyQueue {
     fn committed(&self, of: u64, result: Result<(), ErrorKind>) {
-        // There is none if the client has gone.
+        // The request is not in the queue if the client has disconnected.
         let mut requests = self.requests.borrow_mut();
         let found = requests.iter_mut().find_map(|(request, _)| match request {
             Waiting::Commit { ticket, outcome, .. } if *ticket == of => Some(outcome),

@@ -15,7 +15,7 @@ pub type Served = (ApiKey, i16, i16);
 /// How the log names such a client.
 const WHO: &str = "a client of Kafka's protocol";
 
-/// Logs why a connection ends. If the client may not get in, that also has an audit record and a count.
+/// Logs why a connection ends. A client that is refused access also gets an audit record, and is counted.
 pub fn note(ending: &Ending, served: &[Served], caller: &Caller, security: &Security) {
     match ending {
         Ending::Login(why) => security.refuse(WHO, caller, NO_LOGIN, why),
@@ -28,7 +28,7 @@ pub fn note(ending: &Ending, served: &[Served], caller: &Caller, security: &Secu
     }
 }
 
-/// Why a connection ends, if the client should be another one or have other settings.
+/// The reason why a connection ends, if the user needs another client or other settings.
 fn reason_of(ending: &Ending, served: &[Served]) -> Option<String> {
     match ending {
         Ending::Length(length) => Some(match length.to_be_bytes() {

@@ -1,6 +1,6 @@
 //! What a fetch has found, and its reply. The batches stay where the log has them.
 //!
-//! Invariant: this is empty whenever a task waits, so all clients of a core share its memory.
+//! Invariant: the gathered data is empty whenever a task waits, so all clients of a core share its memory.
 
 use bytes::{Bytes, BytesMut};
 use ringlog_broker_base::net::outbox::Outbox;
@@ -38,7 +38,7 @@ pub struct Found {
     pub has_more: bool,
     /// The partition's batches are on their way from the object store.
     pub is_loading: bool,
-    /// The client is to read at this follower, so there are no batches.
+    /// The follower at which the client should read instead. There are no batches then.
     pub nearer: Option<u32>,
     /// Why there are no batches.
     pub error: Option<Code>,
@@ -93,14 +93,14 @@ impl Found {
 /// What a fetch has found so far.
 #[derive(Default)]
 pub struct Gathered {
-    /// In the order of the session.
+    /// The result for each partition, in the order of the session.
     pub partitions: Vec<Found>,
     /// The size of all batches.
     pub bytes: usize,
     /// The batches for the next call of [`Gathered::add`].
     pub read: ReadBatches,
     batches: Vec<Bytes>,
-    /// The reply without the batches, and their places in it.
+    /// The bytes of the reply around the batches, and the positions of the batches in it.
     around: BytesMut,
     gaps: Vec<usize>,
 }

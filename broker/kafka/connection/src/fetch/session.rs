@@ -1,11 +1,11 @@
 //! Fetch sessions (KIP-227): the broker remembers which partitions a client reads. Then the client sends only
-//! what has changed, and the broker replies only for partitions with news.
+//! what has changed, and the broker replies only for partitions that have changed.
 //!
 //! A session belongs to a connection, which has at most one. A client whose session has ended sends
-//! everything again, in a new one. Without a session, this has the partitions of the last fetch, so that the
-//! next one can use their memory.
+//! everything again, in a new one. Without a session, the partitions of the last fetch are kept, so that the
+//! next fetch can reuse their memory.
 //!
-//! Invariant: from the second fetch of a session on, its partitions are sorted, and each is there once.
+//! Invariant: from the second fetch of a session on, its partitions are sorted, and each occurs once.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use ringlog_kafka::fetch::{Asked, Fetch};
 use ringlog_kafka::{Code, Topic, Uuid};
 use ringlog_protocol::TopicName;
 
-/// The epoch of a request that begins a session. One outside of a session has a negative epoch.
+/// The epoch of a request that begins a session. A request outside of a session has a negative epoch.
 const BEGINS: i32 = 0;
 /// Without a session, memory for this many partitions stays after a fetch.
 const KEPT: usize = 256;
@@ -88,7 +88,7 @@ impl FetchSession {
         self.id
     }
 
-    /// Whether the client gets only partitions with news.
+    /// Whether the client gets only the partitions that have changed.
     pub fn is_incremental(&self) -> bool {
         self.is_incremental
     }
@@ -98,7 +98,7 @@ impl FetchSession {
         self.order.iter().map(|at| &self.partitions[*at])
     }
 
-    /// Finds out what a request wants.
+    /// Updates the session with the partitions of a request.
     ///
     /// # Errors
     /// If the client must send everything again.
@@ -141,8 +141,8 @@ impl FetchSession {
         Ok(())
     }
 
-    /// The fetch has its reply. `has_records` says for each of its partitions whether the client gets some.
-    /// As in Kafka, those are read last next time, so that all have their turn.
+    /// Ends a fetch after its reply. `has_records` yields for each partition whether the client gets records.
+    /// As in Kafka, partitions with records are read last next time, so that all have their turn.
     pub fn end(&mut self, mut has_records: impl Iterator<Item = bool>) {
         if self.id == 0 {
             if self.has_invalid_names || self.partitions.capacity() > KEPT {

@@ -13,7 +13,7 @@ use ringlog_reactor::random_u64;
 use crate::client::Call;
 use crate::errors::{code_of, refused};
 
-/// Notes that a member runs, and gives it its partitions.
+/// Handles the heartbeat of a member, and returns its partitions.
 pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
     // In version 0, the broker chooses the id.
     let member = match &*asked.member_id {
@@ -68,7 +68,7 @@ pub async fn heartbeat(call: &Call, asked: ConsumerGroupHeartbeatRequest) -> Con
     }
 }
 
-/// Whether the fields fit together.
+/// Whether the fields of a heartbeat are consistent with each other.
 fn is_valid(asked: &ConsumerGroupHeartbeatRequest, version: i16) -> bool {
     let names_topics = asked.subscribed_topic_names.is_some() || asked.subscribed_topic_regex.is_some();
     let fits_epoch = match asked.member_epoch {

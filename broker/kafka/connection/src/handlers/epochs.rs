@@ -29,7 +29,7 @@ struct Sought {
     is_last_resort: bool,
 }
 
-/// Finds the ends.
+/// Finds the end offset of each requested epoch.
 pub async fn answer(call: &Call, asked: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let (shard, is_last_resort) = (call.shard(), call.is_last_resort());
     let partitions = asked.topics.iter().flat_map(|topic| {

@@ -1,7 +1,7 @@
 //! Fetch: reads from many partitions at once, and waits until there are enough bytes.
 //!
-//! If this core has all partitions, and their batches are in memory, a reading allocates nothing and waits
-//! for nothing. Otherwise it asks the owning cores, which may read their disks.
+//! If this core has all partitions, and their batches are in memory, a read allocates nothing and waits for
+//! nothing. Otherwise it asks the owning cores, which may read their disks.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -65,7 +65,7 @@ enum Outcome {
     Wait(BTreeMap<u32, Watch>),
 }
 
-/// Takes the fetch of a client that has no quota and waits for no other reply.
+/// Handles a fetch in place, for a client that has no quota and waits for no other reply.
 pub fn take(client: &Rc<Client>, asked: &Fetch<'_>) {
     let begun = begin(client, asked, FETCH_BYTES).map(|fetching| (fetching, read_here(client, fetching)));
     let Some((fetching, outcome)) = begun.filter(|(_, outcome)| !matches!(outcome, Some(Outcome::Sent)))
@@ -77,7 +77,7 @@ pub fn take(client: &Rc<Client>, asked: &Fetch<'_>) {
     client.replies.add_in_place(Waiting::Later(answer, Some(ApiKey::Fetch)));
 }
 
-/// Answers any other fetch, after the earlier requests of its client.
+/// Answers a fetch that was not handled in place, after the earlier requests of its client.
 pub async fn answer(client: &Client, request: Request) -> Result<Reply, RequestError> {
     // A client that is still over its quota after a pause gets a reply without records, before its request
     // times out.
@@ -109,14 +109,14 @@ fn begin(client: &Client, asked: &Fetch<'_>, allowed_bytes: usize) -> Option<Fet
     Some(Fetching { header, least, most, until, is_committed, has_rack: !asked.rack.is_empty() })
 }
 
-/// Waits and reads until the reply is sent. `outcome` is that of the last reading, if there was one.
+/// Waits and reads until the reply is sent. `outcome` is the result of the last read, if there was one.
 async fn finish(client: &Client, fetching: Fetching, mut outcome: Option<Outcome>) -> Reply {
     let usual = if fetching.has_rack { FOLLOWER_CHECKED_EVERY } else { FETCH_MAX_WAIT };
     let mut is_loading = false;
     loop {
         let longest = if is_loading { REMOTE_READ_CHECKED_EVERY } else { usual };
         let within = longest.min(fetching.until - now());
-        // The result of a wait does not matter: it reads once more in all cases.
+        // The result of a wait does not matter: the loop reads once more in all cases.
         match outcome {
             Some(Outcome::Sent) => return Reply::Sent,
             Some(Outcome::WaitHere(watch)) => drop(timeout(within, watch.wait(&client.core.shard)).await),
@@ -131,7 +131,8 @@ async fn finish(client: &Client, fetching: Fetching, mut outcome: Option<Outcome
     }
 }
 
-/// `None` if a partition needs more than the memory of this core, or has an error. Nothing is changed then.
+/// Reads all partitions from the memory of this core. `None` if a partition needs more than that, or has an
+/// error. Nothing is changed then.
 fn read_here(client: &Client, fetching: Fetching) -> Option<Outcome> {
     let (shard, gathered) = (&client.core.shard, &mut *client.core.gathered.borrow_mut());
     let (table, caller) = (shard.topics().borrow(), client.caller.borrow());
@@ -166,7 +167,7 @@ fn read_here(client: &Client, fetching: Fetching) -> Option<Outcome> {
     outcome
 }
 
-/// The partition, at its leader or for a client with a rack also at a follower.
+/// Finds the partition at its leader, or also at a follower if the client has a rack.
 #[inline]
 fn open(
     shard: &Shard,
@@ -188,7 +189,7 @@ fn other_replica(client: &Client, id: PartitionId) -> Option<u32> {
         .filter(|node| *node != shard.node().number)
 }
 
-/// Replies, or says what to wait for.
+/// Sends the reply, or returns what the fetch must wait for.
 fn conclude(client: &Client, fetching: Fetching, gathered: &mut Gathered) -> Outcome {
     let (shard, Fetching { header, least, until, is_committed, has_rack, .. }) =
         (&client.core.shard, fetching);
@@ -336,8 +337,8 @@ async fn read_one(shard: &Shard, read: Read, left: usize) -> Result<(Found, Read
     }
 }
 
-/// Reads on after batches that compaction has emptied. librdkafka takes a reply without a record for a sign
-/// of a record that is too large, and reports an error after ten of them.
+/// Reads past batches that compaction has emptied. librdkafka treats a reply without records as a sign that a
+/// record is too large, and reports an error after ten such replies.
 async fn read_a_record(
     shard: &Shard,
     partition: &AllowedPartition<to::Consume>,

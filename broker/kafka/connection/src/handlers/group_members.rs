@@ -1,4 +1,4 @@
-//! FindCoordinator, JoinGroup, SyncGroup, Heartbeat and LeaveGroup: what the members of a group ask.
+//! FindCoordinator, JoinGroup, SyncGroup, Heartbeat and LeaveGroup: the requests of the members of a group.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn milliseconds(ms: i32) -> Duration {
     Duration::from_millis(ms.max(0) as u64)
 }
 
-/// A slice of the request would keep all of it in memory.
+/// Copies bytes out of a request. A slice would keep the whole request in memory.
 fn copy(bytes: &[u8]) -> Bytes {
     Bytes::copy_from_slice(bytes)
 }
@@ -103,10 +103,10 @@ pub async fn join(call: &Call, asked: JoinGroupRequest) -> JoinGroupResponse {
     }
 }
 
-/// The name of the group, and what the client wants.
+/// Reads the name of the group, and the client's join, from the request.
 fn read_join(call: &Call, asked: JoinGroupRequest) -> (String, Join) {
     let protocols = asked.protocols.iter().map(|one| (one.name.to_string(), copy(&one.metadata)));
-    // Version 0 has one time for both.
+    // In version 0, the session time-out is also the rebalance time-out.
     let rebalance = if call.version == 0 { asked.session_timeout_ms } else { asked.rebalance_timeout_ms };
     let join = Join {
         member: asked.member_id.to_string(),
@@ -165,7 +165,7 @@ pub async fn sync(call: &Call, asked: SyncGroupRequest) -> SyncGroupResponse {
     }
 }
 
-/// Notes that a member runs, and says whether it must join again.
+/// Handles the heartbeat of a member. The reply shows whether it must join again.
 pub async fn heartbeat(call: &Call, asked: HeartbeatRequest) -> HeartbeatResponse {
     let (member, instance) = (&*asked.member_id, asked.group_instance_id.as_deref());
     let done = call.group(&asked.group_id).await.and_then(|(coordinator, group)| {

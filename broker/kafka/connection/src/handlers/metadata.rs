@@ -29,7 +29,7 @@ use crate::client::Call;
 use crate::errors::for_missing_topic;
 
 /// Replies from this shard's copy of the topic table. Topics that do not exist are created first, if the
-/// broker is set so.
+/// broker is configured to do that.
 pub async fn answer(call: &Call, asked: MetadataRequest) -> MetadataResponse {
     let (core, shard) = (&call.core, call.shard());
     let creates = core.new_topics > 0 && asked.allow_auto_topic_creation;
@@ -125,7 +125,7 @@ async fn create_missing(call: &Call, names: BTreeSet<&str>) {
     }
 }
 
-/// The name, if the client does not ask by the id.
+/// The name of a requested topic, unless the client asks by id.
 fn name_of(wanted: &MetadataRequestTopic) -> Option<&TopicName> {
     wanted.name.as_ref().filter(|name| !name.is_empty() || wanted.topic_id.is_nil())
 }
@@ -150,8 +150,8 @@ fn describe(shard: &Shard, topic: &Topic, is_last_resort: bool) -> MetadataRespo
         .with_partitions(partitions.collect())
 }
 
-/// A partition, with its leader and its replicas. At the last resort, this includes a leader that may have
-/// been replaced.
+/// A partition, with its leader and its replicas. With `is_last_resort`, the leader is named even if it may
+/// have been replaced.
 pub fn describe_partition(shard: &Shard, id: PartitionId, is_last_resort: bool) -> MetadataResponsePartition {
     let response = MetadataResponsePartition::default().with_partition_index(id.index as i32);
     let Some(layout) = Layout::of(shard) else {

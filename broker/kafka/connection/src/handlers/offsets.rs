@@ -89,6 +89,6 @@ async fn seek_one(shard: &Shard, sought: Sought) -> Result<Position, Code> {
     let partition = readable(shard, partition, is_last_resort).map_err(code_of)?;
     check_epoch(partition.leader_epoch(), leader_epoch)?;
     let found = seek::seek(shard, &partition, at, is_committed).await.map_err(|error| for_readers(&error))?;
-    // The clients ask again. With an end that is too low, they would take their records for lost.
+    // The clients ask again. With an end that is too low, they would assume that their records are lost.
     found.ok_or(Code::OffsetNotAvailable)
 }

@@ -42,7 +42,7 @@ pub async fn begin(
         skipped -= here;
         here == 0 || !topic.partition_data.is_empty()
     });
-    // A request that was begun in place has arrived before its client had a quota.
+    // A request that was begun in place is not held: its client had no quota when it arrived.
     let admitted = match in_place {
         0 => hold_produce(client, asked.acks, batches_of(&asked).map(Bytes::len).sum()).await?,
         _ => Admitted::default(),

@@ -24,7 +24,7 @@ use crate::client::Call;
 use crate::errors::{Refusal, for_share_groups, invalid, refused};
 use crate::share::members::{JOIN, LEAVE, Member, is_member_id};
 
-/// Notes that a member runs, and gives it its partitions.
+/// Handles the heartbeat of a member, and returns its partitions.
 pub async fn heartbeat(call: &Call, asked: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
     hear(call, &asked).await.unwrap_or_else(|error| refused!(ShareGroupHeartbeatResponse::default(), error))
 }

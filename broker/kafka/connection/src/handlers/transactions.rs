@@ -69,7 +69,7 @@ pub async fn add_partitions(call: &Call, asked: AddPartitionsToTxnRequest) -> Ad
 
 /// Adds the offsets of a group to a transaction.
 pub async fn add_offsets(call: &Call, asked: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
-    // A producer may commit the offsets of the first group, and asks for its coordinator only after this.
+    // No group may exist yet, and a producer asks for the group's coordinator only after this request.
     create_logs(call.shard(), GROUPS_TOPIC).await;
     let add = async {
         let (id, group) =

@@ -8,9 +8,9 @@ use ringlog_kafka::{Code, StrBytes, reply};
 
 use crate::unserved::Served;
 
-/// Kafka's names for protocols that clients use only if the broker names them, and a request of each:
-/// consumer groups whose partitions the broker assigns (KIP-848), share groups with dead letters (KIP-1191),
-/// and transactions in which each one has a new epoch (KIP-890).
+/// Kafka's feature names for the protocols that clients use only if the broker lists them, each with a
+/// request of that protocol: consumer groups whose partitions the broker assigns (KIP-848), share groups with
+/// dead letters (KIP-1191), and a new epoch for each transaction (KIP-890).
 const FEATURES: [(&str, i16, ApiKey); 3] = [
     ("group.version", 1, ApiKey::ConsumerGroupHeartbeat),
     ("share.version", 2, ApiKey::ShareFetch),
@@ -21,7 +21,7 @@ const FEATURES: [(&str, i16, ApiKey); 3] = [
 const WITH_FEATURES: i16 = 3;
 const ZERO_IS_KNOWN: i16 = 4;
 
-/// Names all kinds and versions.
+/// Lists all kinds of requests that are served, with their versions.
 pub fn answer(served: &[Served], version: i16) -> ApiVersionsResponse {
     let mut response = all(served);
     if version >= WITH_FEATURES {
@@ -47,8 +47,8 @@ pub fn answer(served: &[Served], version: i16) -> ApiVersionsResponse {
     response
 }
 
-/// A client that is newer than this broker has asked in a version that it does not know. It asks again in an
-/// old one after this reply (KIP-511).
+/// The reply to a client that has asked in a newer version than this broker knows. The client then asks again
+/// in an old version (KIP-511).
 pub fn unsupported(served: &[Served], correlation: i32) -> Result<Bytes, RequestError> {
     reply::encode(0, correlation, &all(served).with_error_code(Code::UnsupportedVersion.code()))
 }

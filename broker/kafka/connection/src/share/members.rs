@@ -61,7 +61,7 @@ impl Member {
 /// A share group.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
-    /// Rises with each new assignment of a member.
+    /// The group's epoch. It grows with each new assignment of a member.
     pub epoch: i32,
     /// The members, by their ids.
     pub members: BTreeMap<String, Member>,
@@ -71,7 +71,7 @@ pub struct Group {
 #[derive(Default)]
 pub struct Members {
     groups: BTreeMap<String, Group>,
-    /// At least the memory of all members. A sweep makes it exact.
+    /// An upper bound for the memory of all members. A sweep makes it exact.
     bytes: usize,
     next_sweep: Option<Instant>,
 }
@@ -93,8 +93,8 @@ impl Members {
         &self.groups
     }
 
-    /// A member that sends this epoch. An earlier one is valid too: the reply with the next may have been
-    /// lost.
+    /// Finds a member, and checks its epoch. An earlier epoch is valid too, because the reply with the next
+    /// one may have been lost.
     pub fn find(&mut self, group: &str, id: &str, epoch: i32) -> Result<&Member, Code> {
         let member = self.groups().get(group).and_then(|group| group.members.get(id));
         Some(member.ok_or(Code::UnknownMemberId)?)
@@ -143,7 +143,8 @@ impl Members {
 }
 
 impl Group {
-    /// All partitions of a small topic. Those of a large one are spread over the members that want it.
+    /// The partitions of a topic for one member. Each member gets all partitions of a small topic. The
+    /// partitions of a large topic are spread over its subscribers.
     fn partitions_for(&self, id: &str, topic: &Topic) -> Vec<i32> {
         let all = topic.partitions as usize;
         if all <= SHARED_PARTITIONS {

@@ -23,7 +23,7 @@ pub struct ShareSession {
     pub epoch: i32,
     /// Each fetch reads from these partitions.
     pub partitions: BTreeSet<Partition>,
-    /// By core.
+    /// The links to the session's workers, by core.
     links: BTreeMap<u32, Link>,
 }
 

@@ -54,7 +54,7 @@ impl Room {
 /// The records or the error of each partition that has one of them, and the room that is left.
 pub type Taken = (Vec<(PartitionId, Result<Jobs, Refusal>)>, Room);
 
-/// What a session wants of its workers.
+/// A request from a session to its workers.
 pub enum Order {
     /// Apply all of these outcomes, or none. The answer comes when they are on stable storage.
     Settle(Readable, Vec<Settlement>, oneshot::Sender<Result<(), Refusal>>),
