@@ -28,8 +28,8 @@ const ANY: i8 = 1;
 /// As the pattern of a filter: all ACLs that are about a resource with this name.
 const MATCH: i8 = 2;
 
-/// Without authentication, the error is that of a Kafka without an authorizer. Tools know it, and go on
-/// without ACLs.
+/// Checks the client's permission. Without authentication, the error is the one of a Kafka broker without an
+/// authorizer. Tools know that error, and continue without ACLs.
 fn check<A: Action>(call: &Call) -> Result<Allowed<A>, Refusal> {
     if !call.shard().security().is_enforced() {
         return Err(Refusal::new(Code::SecurityDisabled, "No Authorizer is configured."));
@@ -37,7 +37,7 @@ fn check<A: Action>(call: &Call) -> Result<Allowed<A>, Refusal> {
     Ok(call.check(())?)
 }
 
-/// A filter with UNKNOWN would match nothing, and its client would conclude that there are no ACLs.
+/// Refuses a filter with UNKNOWN. It would match nothing, and the client would assume there are no ACLs.
 fn check_filter(filter: &DeleteAclsFilter) -> Result<(), Refusal> {
     match [filter.resource_type_filter, filter.pattern_type_filter, filter.operation, filter.permission_type]
         .contains(&UNKNOWN)

@@ -1,5 +1,5 @@
-//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: the settings of topics and groups. Those of
-//! brokers are from their command lines, so clients can only read them, except for the rates of moves.
+//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: the settings of topics and groups. The settings
+//! of brokers come from their command lines, so clients can only read them, except for the rates of moves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -55,8 +55,8 @@ const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
-/// Whether a value was set, or is the default. The number of replicas is a setting only here, and not one
-/// that tools should compare.
+/// Whether a value was set, or is the default. The number of replicas always counts as a default: it is a
+/// setting only in Ringlog, and tools should not compare it.
 pub fn source(setting: &Described) -> i8 {
     if setting.is_set && setting.key != REPLICAS { OF_TOPIC } else { DEFAULT }
 }
@@ -80,7 +80,8 @@ pub async fn describe(call: &Call, asked: DescribeConfigsRequest) -> DescribeCon
         let allowed = check_describe(call, resource.resource_type, &resource.resource_name);
         match allowed.and_then(|()| settings_of(call, resource)) {
             Ok(settings) => {
-                // MirrorMaker gives changeable settings to topics of other clusters, which must know them.
+                // Ringlog's own topic settings are shown as read-only: MirrorMaker copies changeable settings
+                // to other clusters, which may not know them.
                 let is_read_only = |setting: &Described| match resource.resource_type {
                     TOPIC => is_own(setting.key),
                     GROUP => !group_configs::is_changeable(setting.key),
@@ -138,7 +139,7 @@ fn settings_of(call: &Call, resource: &DescribeConfigsResource) -> Result<Vec<De
     Ok(settings)
 }
 
-/// In Kafka's form. A listener without a name has that of its security protocol.
+/// The advertised listeners in Kafka's format. An unnamed one is named after its security protocol.
 fn advertised_listeners(shard: &Shard) -> String {
     let describe = |listener: ListenerConfig| {
         let address = shard.node().addresses.of(&listener.key());

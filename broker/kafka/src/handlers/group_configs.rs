@@ -1,5 +1,5 @@
-//! The part of groups in DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The settings of their
-//! queues can be changed, and those of consumer groups are fixed.
+//! Handles groups in DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The settings of their queues
+//! can be changed, and those of consumer groups are fixed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use ringlog_broker_kafka_connection::errors::{Refusal, refusal};
 use ringlog_kafka::Code;
 use ringlog_reactor::cold::ColdCollect;
 
-/// The setting that Kafka does not have. Its clients cannot be expected to name it.
+/// The group setting that Kafka does not have, so its clients cannot be expected to send it.
 const OWN: &str = "order";
 
 /// Whether a setting of groups can be changed.

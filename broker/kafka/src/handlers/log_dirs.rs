@@ -23,7 +23,7 @@ pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDi
         Ok(allowed) => allowed,
         Err(denied) => return DescribeLogDirsResponse::default().with_error_code(denied.code()),
     };
-    // Consoles name each partition of the cluster.
+    // Use a map, because consoles name every partition of the cluster.
     let mut named = BTreeMap::<&str, BTreeSet<i32>>::new();
     for topic in asked.topics.iter().flatten() {
         named.entry(&topic.topic.0).or_default().extend(&topic.partitions);
@@ -52,7 +52,7 @@ pub async fn answer(call: &Call, asked: DescribeLogDirsRequest) -> DescribeLogDi
             topics.push(DescribeLogDirsTopic::default().with_name(name).with_partitions(partitions));
         }
     }
-    // Tools show the path to people who do not know where the broker was started.
+    // Use the absolute path: the users of tools do not know where the broker was started.
     let folder = std::path::absolute(&call.core.data_dir).unwrap_or_else(|_| call.core.data_dir.clone());
     let mut result =
         DescribeLogDirsResult::default().with_log_dir(text(&folder.to_string_lossy())).with_topics(topics);

@@ -8,7 +8,7 @@ use ringlog_replication::cluster::settings::{MOVE_RATE, move_rate_of};
 
 const RATES: [&str; 2] = ["follower.replication.throttled.rate", "leader.replication.throttled.rate"];
 
-/// Whether a setting of a broker is one of these.
+/// Whether a setting of a broker is one of the two throttles.
 pub fn is_rate(key: &str) -> bool {
     RATES.contains(&key)
 }
@@ -32,7 +32,7 @@ pub fn describe(shard: &Shard, broker: &str) -> Vec<Described> {
         .collect()
 }
 
-/// The change for these keys and values. Of two rates, the lower one holds. `None`: there is no throttle
+/// The change for these keys and values. Of two rates, the lower one applies. `None`: there is no throttle
 /// among them.
 pub fn change<'a>(
     broker: &str,
@@ -43,7 +43,7 @@ pub fn change<'a>(
         return Ok(None);
     }
     let key = key_of(broker).ok_or_else(|| invalid("the name of a broker is its id"))?;
-    // A value that is no number comes first, and is refused.
+    // A value that is not a number sorts first, and is then refused.
     let lowest = rates.into_iter().flatten().min_by_key(|value| value.trim().parse::<u64>().ok());
     Ok(Some((key, lowest.map(str::to_owned))))
 }

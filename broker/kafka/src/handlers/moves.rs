@@ -75,7 +75,7 @@ pub async fn elect(call: &Call, asked: ElectLeadersRequest) -> ElectLeadersRespo
             let result = PartitionResult::default().with_partition_id(partition);
             match elected {
                 Ok(()) => Some(result),
-                // If all partitions are meant, clients want to know only what was to be done.
+                // In a request for all partitions, those that need no election are left out.
                 Err(refused) if is_all && refused.code == Code::ElectionNotNeeded => None,
                 Err(error) => Some(refused!(result, error)),
             }

@@ -1,5 +1,5 @@
-//! DescribeQuorum and UnregisterBroker: the voters and the members of the cluster. Consoles take a cluster
-//! that does not answer the first for one with ZooKeeper.
+//! DescribeQuorum and UnregisterBroker: the voters and the members of the cluster. If a cluster does not
+//! answer DescribeQuorum, consoles assume that it uses ZooKeeper.
 
 use ringlog_broker_engine::ops::cluster;
 use ringlog_broker_engine::ops::status::{self, QuorumStatus};
@@ -14,7 +14,7 @@ use ringlog_kafka::{Code, Uuid};
 
 /// Kafka's name for the metadata log, which has one partition.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// From this version on, the reply has the nodes and the ids of their folders.
+/// From this version on, the reply has the nodes and the ids of their data directories.
 const WITH_NODES: i16 = 2;
 
 /// Removes a broker that is stopped and has no replicas, as `ringlog cluster remove` does.
@@ -35,7 +35,7 @@ pub async fn describe(call: &Call, asked: DescribeQuorumRequest) -> DescribeQuor
         Ok(allowed) => status::quorum(call.shard(), allowed).await,
         Err(denied) => return refused!(response, denied),
     };
-    // As in Kafka, a request names nothing else. So the reply cannot repeat the nodes many times.
+    // As in Kafka, only the metadata partition may be named. So the reply cannot repeat the nodes.
     let is_known = matches!(&asked.topics[..], [topic] if &*topic.topic_name.0 == METADATA_TOPIC
         && matches!(&topic.partitions[..], [partition] if partition.partition_index == 0));
     for topic in asked.topics {
@@ -52,7 +52,7 @@ pub async fn describe(call: &Call, asked: DescribeQuorumRequest) -> DescribeQuor
             .topics
             .push(TopicData::default().with_topic_name(topic.topic_name).with_partitions(partitions));
     }
-    // The voters have no listeners in it, because they do not use Kafka's protocol with each other.
+    // The reply lists no listeners, because voters do not use Kafka's protocol with each other.
     let nodes = status.iter().flat_map(|status| &status.nodes).filter(|node| node.is_voter);
     if is_known && call.version >= WITH_NODES {
         response.nodes.extend(nodes.map(|node| Node::default().with_node_id(id_of(node.node))));
@@ -60,8 +60,8 @@ pub async fn describe(call: &Call, asked: DescribeQuorumRequest) -> DescribeQuor
     response
 }
 
-/// Only the leader knows the log ends of the others, and any node answers. A node that runs follows the log
-/// closely, so it is shown at the high watermark.
+/// Describes the metadata partition. Any node answers, but only the leader knows the log ends of the others.
+/// A running node follows the log closely, so it is shown at the high watermark.
 fn partition_of(status: &QuorumStatus, version: i16) -> PartitionData {
     let replicas = |are_voters: bool| {
         Vec::from_iter(status.nodes.iter().filter(|node| node.is_voter == are_voters).map(|node| {

@@ -18,7 +18,7 @@ use ringlog_security::access::{Change, Entity, Key, Name, Rate};
 
 const USER: &str = "user";
 const CLIENT: &str = "client-id";
-/// How a filter compares a name. Any other number means that there is one.
+/// How a filter compares a name. Any other number matches every entity of that kind.
 const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 

@@ -1,4 +1,4 @@
-//! DeleteRecords: lets partitions begin at a later offset.
+//! DeleteRecords: moves the start offset of partitions forward.
 
 use ringlog_broker_engine::ops::delete_records::{Deletion, delete_records};
 use ringlog_broker_kafka_connection::client::Call;
@@ -8,7 +8,7 @@ use ringlog_kafka::messages::delete_records_response::{
 };
 use ringlog_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
-/// Means the end of the log.
+/// The offset that stands for the end of the log.
 const END: i64 = -1;
 
 /// Deletes the records before the offsets that the client names.

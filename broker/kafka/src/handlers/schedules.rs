@@ -24,7 +24,7 @@ use ringlog_storage::PartitionId;
 /// A request for one schedule, with its index and its partition.
 type Located = (usize, Allowed<to::Consume, PartitionId>, ScheduleRequest);
 
-/// The field of the reply for that of a request. An invalid one gets a single error.
+/// Answers the tagged field of a request with the field for the reply. An invalid field gets a single error.
 pub async fn answer(call: &Call, field: Bytes) -> Bytes {
     let Some(requests) = decode_requests(field) else {
         return encode_answers(&[Err(Code::InvalidRequest.code())]);
@@ -48,7 +48,7 @@ pub async fn answer(call: &Call, field: Bytes) -> Bytes {
         found.into_iter().for_each(|(at, answer)| answers[at] = answer);
         bytes = bytes_now;
     }
-    // The next fetch of the mirror waits for this.
+    // Count the bytes for the mirror's quota. Its next fetch waits if it is over the quota.
     Throttle::new(call.shard().security(), Arc::clone(&call.caller)).charge(Rate::Consume, bytes);
     encode_answers(&answers)
 }

@@ -1,4 +1,4 @@
-//! ShareGroupDescribe, and the part of share groups in ListGroups and DeleteGroups.
+//! ShareGroupDescribe, and the handling of share groups in ListGroups and DeleteGroups.
 //!
 //! A share group exists while it has a queue or a member.
 

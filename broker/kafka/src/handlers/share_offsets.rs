@@ -85,7 +85,7 @@ async fn offsets_of(
     Ok(wanted.into_iter().map(of_topic).collect())
 }
 
-/// The id of a topic. Zero if the client sees none with this name.
+/// The id of a topic. Zero if the topic does not exist, or the client may not see it.
 fn id_of(call: &Call, name: &str) -> Uuid {
     let table = call.shard().topics().borrow();
     table

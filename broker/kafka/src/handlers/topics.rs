@@ -94,7 +94,7 @@ fn check_nodes<'a>(
     }
 }
 
-/// Checks what the broker itself does not ask for when it creates a topic.
+/// Checks the parts of a request that the broker's own creation of a topic does not check.
 fn check_new(shard: &Shard, asked: &CreatableTopic) -> Result<(), Refusal> {
     let is_alone = Layout::of(shard).is_none();
     if is_alone {
@@ -164,7 +164,7 @@ fn refuse_new(error: TopicError) -> Refusal {
     }
 }
 
-/// Newer clients expect all settings of the new topic.
+/// Adds all settings of the new topic to the result, because newer clients expect them.
 fn describe(call: &Call, result: CreatableTopicResult, topic: &Topic) -> CreatableTopicResult {
     let version = call.version;
     if version < 5 {

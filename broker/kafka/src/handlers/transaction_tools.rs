@@ -147,7 +147,7 @@ fn describe_producer(producer: ActiveProducer) -> ProducerState {
         .with_current_txn_start_offset(producer.transaction_from.unwrap_or(-1))
 }
 
-/// Ends transactions in partitions, whatever their coordinators say.
+/// Ends transactions in partitions, without asking their coordinators.
 pub async fn write_markers(call: &Call, asked: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     let (allowed, mut results) = (call.check(()), Vec::new());
     for wanted in asked.markers {
