@@ -184,7 +184,7 @@ pub async fn authenticate(
     caller: &Caller,
     credentials: Option<(&str, &[u8])>,
 ) -> Result<Caller, Refusal> {
-    // The libraries for RabbitMQ send this if their program names no user.
+    // RabbitMQ's client libraries send these default credentials if the application names no user.
     let is_default = |&(user, password): &(&str, &[u8])| {
         (user, password) == ("guest", b"guest")
             && !caller.needs_login()

@@ -23,7 +23,7 @@ impl Input {
         replies
     }
 
-    /// Whether WebSocket has ended.
+    /// Whether the WebSocket is closed.
     pub(crate) fn has_ended(&self) -> bool {
         self.websocket.as_ref().is_some_and(|frames| frames.is_closed)
     }

@@ -10,20 +10,20 @@ pub const MAX_HANDSHAKE_BYTES: usize = 128 << 10;
 /// A new cluster gets its feature level in its first seconds. A client waits at most this long for the level.
 pub const LEVEL_AWAITED_FOR: Duration = Duration::from_secs(5);
 
-/// The body of a message for a queue. The rest of a batch is for its headers.
+/// The largest body of a message for a queue. The rest of a batch is left for the message's headers.
 pub const MAX_MESSAGE_BYTES: usize = MAX_BATCH_BYTES - (512 << 10);
 
 /// The bytes of one connection's messages that are not stored yet. Above this limit, its socket is not read.
 pub const SENDING_BYTES: usize = 4 << 20;
 
-/// The unstored bytes for one topic, from all connections of a core. So a topic that hangs leaves room for
-/// the others.
+/// The most bytes for one topic that are not stored yet, from all connections of a core. So a blocked topic
+/// leaves room for the others.
 pub const SENDING_BYTES_OF_TOPIC: usize = 8 << 20;
 
-/// The unstored bytes of all connections of a core.
+/// The most bytes that are not stored yet, from all connections of a core.
 pub const SENDING_BYTES_OF_CORE: usize = 128 << 20;
 
-/// What a message counts towards those limits besides its contents.
+/// The bytes that each message adds to its size for the `SENDING_BYTES` limits.
 pub const MESSAGE_OVERHEAD_BYTES: usize = 256;
 
 /// The messages that a consumer may hold if it sets no prefetch.
@@ -32,10 +32,10 @@ pub const DEFAULT_PREFETCH: usize = 2_000;
 /// The messages of a queue that all its consumers together can hold.
 pub const MAX_UNACKNOWLEDGED: usize = 10_000;
 
-/// The consumers of one connection.
+/// The most consumers of one connection.
 pub const MAX_CONSUMERS: usize = 2_000;
 
-/// The bytes of a binding with its arguments.
+/// The largest binding with its arguments, in bytes.
 pub const MAX_BINDING_BYTES: usize = 8 << 10;
 
 /// Prefetched messages go to other consumers if the client has read nothing for this long.
@@ -44,7 +44,7 @@ pub const UNREAD_FOR: Duration = Duration::from_millis(100);
 /// A request for a queue waits at most this long for a leader.
 pub const LEADER_AWAITED_FOR: Duration = Duration::from_secs(20);
 
-/// The length of a queue that refuses messages is asked again after this time.
+/// How long the length of a queue with `reject-publish` is cached before the leader is asked again.
 pub const LENGTH_TRUSTED_FOR: Duration = Duration::from_millis(100);
 
 /// A client that connects again may be faster than the deletion of its old exclusive queue. The client waits

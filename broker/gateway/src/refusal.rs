@@ -13,9 +13,9 @@ pub enum Cause {
     NotFound,
     /// The queue belongs to another connection.
     Locked,
-    /// The request does not fit what exists, or a limit.
+    /// The request conflicts with what exists, or exceeds a limit.
     Conflict,
-    /// The queue has reached its length limit, and refuses further ones.
+    /// The queue has reached its length limit, and refuses further messages.
     Full,
     /// The broker cannot execute the request now, or does not know whether it was executed.
     Unavailable,

@@ -168,7 +168,7 @@ impl<T> Sending<T> {
 }
 
 impl<T> Drop for Sending<T> {
-    /// The producers go on sending the records.
+    /// The producers continue to send the records.
     fn drop(&mut self) {
         self.release(self.bytes.get());
     }

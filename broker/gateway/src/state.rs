@@ -147,7 +147,7 @@ impl Gateway {
             all.retain(|_, producer| self.has_topic(producer.topic_id()));
             self.swept_at.set(2 * all.len() + 16);
         }
-        // Another connection may have been faster. A second producer would mix up the order of its records.
+        // Another connection may have created a producer meanwhile. Two producers could reorder its records.
         let known = all.get(topic).filter(is_current).cloned().unwrap_or(new);
         all.insert(topic.to_owned(), known.clone());
         Ok(known)

@@ -53,7 +53,7 @@ impl User {
         Arc::clone(&self.throttle.borrow().caller)
     }
 
-    /// Takes over a new authentication of the client. The new token may name other groups.
+    /// Replaces the caller after the client has authenticated again. The new token may name other groups.
     pub fn renew(&self, caller: Caller) {
         self.throttle.replace(Rc::new(Throttle::new(self.shard.security(), Arc::new(caller))));
         self.allowed.take();

@@ -15,11 +15,11 @@ pub const BINARY: u8 = 2;
 pub const CLOSE: u8 = 8;
 const PING: u8 = 9;
 const PONG: u8 = 10;
-/// The status of a close without an error, and that of a broken protocol.
+/// The close status for a normal end. The next constant is for a protocol error.
 pub const NORMAL: u16 = 1000;
 const PROTOCOL_ERROR: u16 = 1002;
 
-/// A request for an upgrade that is valid.
+/// A valid HTTP request for an upgrade to WebSocket.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Upgrade {
     /// The length of the request.

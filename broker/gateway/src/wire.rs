@@ -73,7 +73,7 @@ pub fn serve<F: Future<Output = ()> + 'static>(
         sent_away: Default::default(),
     });
     let reader = Reader { wire: Rc::clone(&wire), input, silence: None, memory: None };
-    // Without the box, the task would have memory for it twice.
+    // Without the box, the task would reserve memory for this future twice.
     let running = Box::pin(run(Rc::clone(&wire), reader));
     let is_welcome = !clients.is_sending_away();
     clients.serve(0, |id| {
@@ -159,7 +159,7 @@ impl Wire {
         self.gateway.shard.security().unserved.note(&who, self.user.caller().address, why);
     }
 
-    /// Takes over a new authentication of the client.
+    /// Replaces the caller after the client has authenticated again.
     pub fn renew(&self, caller: Caller) {
         self.user.renew(caller);
         self.renewed.notify_all();
@@ -227,7 +227,7 @@ pub enum Ended {
     Closed,
     /// The client has sent nothing within the time that it has promised.
     Silent,
-    /// The broker stops, and the client is to connect again.
+    /// The broker stops, and the client must reconnect.
     SentAway,
 }
 
@@ -279,7 +279,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Discards what the client still sends for a moment, if it is in the middle of its packets.
+    /// For a short time, discards what the client still sends, if it is in the middle of a packet or was
+    /// asked to reconnect.
     pub async fn linger(&mut self) {
         if !std::mem::take(&mut self.input.bytes).is_empty() || self.wire.is_sent_away.get() {
             let _ =

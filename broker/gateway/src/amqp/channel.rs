@@ -39,7 +39,7 @@ pub struct Channel {
     pub outlet: Rc<Outlet>,
     /// How many messages the client has published on the channel since `confirm.select`.
     pub published: Cell<Option<u64>>,
-    /// An empty name of a queue means this one.
+    /// The queue that the channel has declared last. An empty queue name means this queue.
     pub last_queue: RefCell<String>,
     pub subscriptions: RefCell<BTreeMap<String, Rc<Subscription>>>,
     /// The worker of the last `basic.get`.
@@ -48,7 +48,7 @@ pub struct Channel {
     pub reply_address: RefCell<Option<Address>>,
     /// The last delivery tag.
     pub delivered: Rc<Cell<u64>>,
-    /// By delivery tag.
+    /// The messages that the client has not acknowledged, by delivery tag.
     pub unacknowledged: RefCell<BTreeMap<u64, Held>>,
     /// The prefetch of each new consumer, and the prefetch of all consumers together. 0: no limit.
     pub prefetch: Cell<[u16; 2]>,
@@ -108,7 +108,7 @@ impl Channel {
         }
     }
 
-    /// Sends a verdict about messages that are not among the unacknowledged ones any more.
+    /// Sends a verdict for messages that the caller has removed from the unacknowledged ones.
     pub fn settle(&self, messages: impl IntoIterator<Item = Held>, verdict: Verdict) {
         for (message, subscription) in messages {
             subscription.inspect(|one| one.unacknowledged.update(|count| count - 1));

@@ -78,7 +78,7 @@ async fn watch_exclusive_queues(session: Rc<Session>) {
     loop {
         sleep(EXCLUSIVE_CHECKED_EVERY).await;
         let gone = session.exclusive_queues.borrow().iter().find(|queue| !gateway.has_queue(queue)).cloned();
-        // The first time, the connection itself may be deleting the queue.
+        // The queue must be missing twice: the first time, the connection itself may be deleting it.
         if let Some(queue) =
             std::mem::replace(&mut missing, gone.clone()).filter(|earlier| Some(earlier) == gone.as_ref())
         {
@@ -89,7 +89,7 @@ async fn watch_exclusive_queues(session: Rc<Session>) {
 }
 
 impl Connection {
-    /// Handles frames until the connection ends. Returns whether the client has asked for that.
+    /// Handles frames until the connection ends. Returns whether the client has asked to close it.
     async fn receive(&mut self, reader: &mut Reader) -> bool {
         let session = Rc::clone(&self.session);
         loop {

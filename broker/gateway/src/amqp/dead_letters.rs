@@ -37,7 +37,7 @@ const REJECTED: &str = "rejected";
 /// Runs for as long as the node, on one of its cores.
 pub async fn run(gateway: Rc<Gateway>) {
     loop {
-        // The first queue with such an exchange creates the topic, before it gets its entry.
+        // The first queue with a dead-letter exchange creates the topic, before that queue gets its entry.
         while !gateway.shard.groups().borrow().has_queue(AMQP_DEAD_TOPIC) {
             let _ = timeout(MAINTENANCE_EVERY, entries::changed(&gateway.shard)).await;
         }
@@ -142,8 +142,9 @@ fn keys_of(content: &Content) -> Vec<String> {
         .collect()
 }
 
-/// The message for the dead-letter exchange, with RabbitMQ's history. Also returns the queues that it must
-/// not reach again: it has died in them by a limit, and no consumer has rejected it since.
+/// Builds the message for the dead-letter exchange, with RabbitMQ's `x-death` history. Also returns the
+/// queues that the message must not reach again: a limit has dead-lettered it there, and no consumer has
+/// rejected it since.
 fn bury(mut content: Content, source: &Queue, reason: &str) -> (Content, Vec<String>) {
     let queue = Value::text(source.local_name());
     let exchange = Value::text(&content.exchange);

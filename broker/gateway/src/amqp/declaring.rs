@@ -103,7 +103,8 @@ fn binding(vhost: &Vhost, from: &str, to: Destination, key: String, arguments: T
     Binding { from: vhost.full(from), to, key, arguments }
 }
 
-/// Without a queue and a key, both are the name of the last queue.
+/// Builds the binding of a queue. If the queue name and the key are both empty, both mean the name of the
+/// last declared queue.
 fn of_queue(
     channel: &Channel,
     queue: String,

@@ -45,7 +45,7 @@ pub fn settle(channel: &Channel, method: &Method) -> Result<(), Exception> {
     Ok(())
 }
 
-/// Handles another method, and returns its reply if that is not sent yet.
+/// Handles the methods that `settle` does not handle. Returns the reply if it is not sent yet.
 pub async fn handle(channel: &Rc<Channel>, method: Method) -> Result<Option<Method>, Exception> {
     Ok(match method {
         Method::BasicQos { bytes: 1.., .. } => {

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use crate::amqp::codec::{Malformed, Method};
 use crate::refusal::{Cause, Refusal};
 
-/// The reply codes. Those below 500 close a channel, except for the first one.
+/// The reply codes. Those below 500 close a channel, except for `ConnectionForced`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Code {
     ConnectionForced = 320,

@@ -51,8 +51,8 @@ pub fn accept<'a>(
             Err(stop) => {
                 let (exception, ids) = stop?;
                 send(&handshake, &exception.of_connection(ids)).await.ok()?;
-                // Until the client has answered, a close could reset the connection before the client has
-                // read the reason.
+                // Waits for the client's answer. An earlier close could reset the connection before the
+                // client has read the reason.
                 receive(&mut handshake).await.ok().and(None)
             }
         }

@@ -34,7 +34,7 @@ struct Recipient {
 /// The clients of one core that wait for replies.
 pub struct Replies {
     gateway: Rc<Gateway>,
-    /// By address.
+    /// The waiting clients, by reply address.
     recipients: RefCell<BTreeMap<String, Recipient>>,
     is_reading: Cell<bool>,
 }

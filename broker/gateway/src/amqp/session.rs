@@ -49,7 +49,7 @@ pub struct Terms {
     pub changes_consumers: bool,
 }
 
-/// Sends the frames of one channel, until that is closed.
+/// Sends the frames of one channel, until the channel is closed.
 pub struct Outlet {
     wire: Rc<Wire>,
     number: u16,
@@ -150,7 +150,8 @@ impl Session {
         self.wire.gateway.shard.meters()
     }
 
-    /// Waits until the queues have what the client has published and settled. So its next request sees that.
+    /// Waits until the queues have stored what the client has published and settled, so that the client's
+    /// next request sees these changes.
     pub async fn settled(&self) {
         self.sending.drained().await;
         self.verdicts.answered().await;
@@ -236,7 +237,7 @@ fn is_same_channel(one: &Published, other: &Published) -> bool {
     Rc::ptr_eq(&one.outlet, &other.outlet) && one.number.is_some()
 }
 
-/// Confirms a message, with the ones before it if it stands for several.
+/// Sends `basic.ack` for a message. If the flag is true, the ack also confirms all earlier messages.
 fn acknowledge(stored: Option<(Published, bool)>) {
     if let Some((Published { outlet, number: Some(tag), .. }, multiple)) = stored {
         outlet.send(&Method::BasicAck { tag, multiple });

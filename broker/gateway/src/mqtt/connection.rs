@@ -46,8 +46,8 @@ fn reason_string(fault: &Fault, most_bytes: usize) -> Properties {
     Properties(Vec::from_iter(fits.then(|| (REASON_STRING, Value::Text(fault.message.replace('\0', ""))))))
 }
 
-/// The result of the future that ends first. The caller pins them: otherwise each level would double the
-/// memory of a connection.
+/// The result of the future that ends first. The caller pins both futures: otherwise each nested call would
+/// double the memory of a connection.
 fn first<T>(
     one: impl Future<Output = T> + Unpin,
     other: impl Future<Output = T> + Unpin,

@@ -137,7 +137,7 @@ fn open(session: &Session, pending: Pending, last_id: &mut u16) -> Result<Option
     let mut all = session.open.borrow_mut();
     let is_allowed = permissions::may::<to::Consume>(&session.wire, &message.topic);
     if job.is_some() && !is_allowed {
-        // Other members may have the permission.
+        // Other members of the shared subscription may have the permission, so the job is not acknowledged.
         return permissions::check::<to::Consume>(&session.wire, &message.topic).map(|()| None);
     }
     // The client may have answered what an earlier connection had sent.
@@ -171,8 +171,8 @@ fn free_id(last: &mut u16, is_taken: impl Fn(u16) -> bool) -> u16 {
     }
 }
 
-/// Forgets the open messages of an earlier connection, after the client has caught up. They will not come
-/// again: retention or an UNSUBSCRIBE has removed them.
+/// Forgets the open messages of an earlier connection, after the client has caught up. These messages are not
+/// sent again: retention or an UNSUBSCRIBE has removed them.
 fn forget_earlier_connection(session: &Session) {
     if session.inbox.is_live() && session.inbox.is_empty() && session.inbox.resumed.take().is_some() {
         session.open.borrow_mut().retain(|_, open| open.qos > 0);
@@ -181,7 +181,7 @@ fn forget_earlier_connection(session: &Session) {
     }
 }
 
-/// Takes a PUBACK, a PUBREC or a PUBCOMP.
+/// Handles a PUBACK, a PUBREC or a PUBCOMP.
 pub fn acknowledged(session: &Session, kind: Kind, id: u16, code: u8) {
     let mut all = session.open.borrow_mut();
     let is_released = all.get(&id).map(|open| open.source == Source::Released);

@@ -1,4 +1,4 @@
-//! A session as its topic has it. `docs/on_disk.md` describes the JSON.
+//! A session as it is stored in the sessions topic. `docs/on_disk.md` describes the JSON.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ pub struct Entry {
     /// When the connection has ended, in Unix milliseconds.
     #[serde(default, skip_serializing_if = "is_default")]
     pub left_ms: Option<i64>,
-    /// For how long the session stays after that.
+    /// How long the session is kept after the connection has ended.
     pub expiry_seconds: u32,
     #[serde(default, skip_serializing_if = "is_default")]
     pub will: Option<Will>,
@@ -85,16 +85,17 @@ impl Will {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct State {
-    /// By filter.
+    /// The subscriptions, by filter.
     #[serde(skip_serializing_if = "is_default")]
     pub subscriptions: BTreeMap<String, Subscription>,
-    /// The filters that have not got all their retained messages, each with the last topic that it has got.
+    /// The filters whose retained messages are not all sent yet, each with the last topic that was sent.
     #[serde(skip_serializing_if = "is_default")]
     pub searches: BTreeMap<String, Option<String>>,
     /// The first records that were not sent yet.
     #[serde(skip_serializing_if = "is_default")]
     pub next: Positions,
-    /// Nothing waited for the client. So the client has also got all records before the mark of its node.
+    /// No message was pending for the client. So the client has also got all records before the mark of its
+    /// node.
     #[serde(skip_serializing_if = "is_default")]
     pub is_idle: bool,
     /// The messages that the client has not acknowledged, by packet id.

@@ -37,7 +37,7 @@ pub struct Lane {
 impl Lane {
     /// The offset that these positions have for this lane.
     pub fn offset_in(&self, positions: &Positions) -> Option<i64> {
-        // A partition that was added since has only later records, and so has a newer topic.
+        // A partition or a topic that was added later has only later records, so it is read from offset 0.
         match positions.get(&self.log.topic_id) {
             Some(all) => Some(all.get(self.log.partition as usize).copied().unwrap_or(0)),
             None => positions.last_key_value().filter(|(newest, _)| **newest < self.log.topic_id).map(|_| 0),
@@ -51,7 +51,7 @@ type Subscriber = (Rc<Inbox>, Rc<Subscription>);
 pub struct Feed {
     gateway: Rc<Gateway>,
     pub lanes: Vec<Lane>,
-    /// By the number of the inbox.
+    /// The subscriptions of all clients, by filter and by the number of the inbox.
     filters: RefCell<Filters<u64, Subscriber>>,
     /// How many inboxes are in the replay that runs now.
     pub replaying: Cell<usize>,
@@ -94,7 +94,7 @@ impl Feed {
         self.filters.borrow_mut().remove(filter, &inbox.number);
     }
 
-    /// Lets an inbox go on at an offset of a lane.
+    /// Resumes an inbox at an offset of a lane: live if the offset is at the end, otherwise with a replay.
     pub fn place(&self, lane: usize, inbox: &Rc<Inbox>, offset: i64) {
         let Lane { log, waiting, has_waiting } = &self.lanes[lane];
         if offset >= log.next.get() {
@@ -130,7 +130,8 @@ impl Feed {
         topic_of(record).filter(|topic| self.gateway.topic_for_mqtt(topic) == &*record.topic)
     }
 
-    /// Passes a record to the inboxes that are live in its lane, or else to those in the replay.
+    /// Passes a record to the matching inboxes: with `is_live` to the live ones, otherwise to those in the
+    /// replay.
     pub fn pass(&self, lane: usize, record: &ConsumedRecord, is_live: bool) {
         let Some(topic) = self.topic_of(record) else {
             if is_live {

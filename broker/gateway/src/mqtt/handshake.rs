@@ -33,7 +33,7 @@ pub fn accept<'a>(
             Ok(connect) => connect,
             Err(fault) => {
                 handshake.note(&fault.message);
-                // Other faults leave open which version the client would understand.
+                // Other faults get no CONNACK, because the client's protocol version is not known.
                 return refuse(
                     &handshake,
                     Some(&fault).filter(|_| fault.reason == Reason::UnsupportedVersion)?,

@@ -113,7 +113,7 @@ impl Hub {
         self.has_stopped.notify_all();
     }
 
-    /// Waits for [`Hub::stop`]. The clients connect again then.
+    /// Waits for [`Hub::stop`]. The clients must then reconnect.
     pub async fn stopped(&self) -> Fault {
         while !self.tasks.borrow().is_empty() {
             self.has_stopped.notified().await;
@@ -155,8 +155,8 @@ impl Hub {
         self.round_ended.notify_all();
     }
 
-    /// Makes a message the retained one of its topic. Do that before it is published: a new subscription that
-    /// misses the message then finds it here.
+    /// Stores a message as the retained message of its topic. Call this before the message is published: a
+    /// new subscription that misses the live message then gets the retained one.
     pub async fn retain(&self, message: &Message) -> Result<(), Refusal> {
         let record = if message.payload.is_empty() {
             Record::tombstone(message.topic.clone())

@@ -44,7 +44,7 @@ pub struct Pending {
 pub struct Resumed {
     /// For each lane, the first record that was not sent.
     pub next: Vec<i64>,
-    /// For each lane, the first record since the client is back.
+    /// For each lane, the first record after the client has reconnected.
     pub returned_at: Vec<i64>,
     /// The packet ids of the earlier records that the client has not acknowledged.
     pub open: BTreeMap<Source, u16>,
@@ -54,7 +54,7 @@ pub struct Inbox {
     /// The number of the client's connection.
     pub number: u64,
     pub client: Rc<str>,
-    /// By the number of the lane.
+    /// The client's position in each lane, by the number of the lane.
     pub places: Box<[Cell<Place>]>,
     pub resumed: RefCell<Option<Box<Resumed>>>,
     messages: RefCell<VecDeque<Pending>>,

@@ -71,7 +71,7 @@ fn earlier(session: &Session) -> Result<Vec<Known>, Fault> {
     let mut all = hub.sessions.of(&hold.client);
     all.retain(|known| hold.epoch.get().is_none_or(|own| known.entry.epoch < Some(own)));
     let is_foreign = |known: &Known| known.entry.user != entry.borrow().user && !known.entry.has_expired();
-    // A claim of another user after the first entry with a state is about to be withdrawn.
+    // The newest entry with a state names the owner. A later claim of another user is about to be withdrawn.
     if all.iter().rfind(|known| known.entry.state.is_some()).or(all.first()).is_some_and(is_foreign)
         && !mutant("session-of-other-user")
     {
@@ -87,7 +87,7 @@ fn earlier(session: &Session) -> Result<Vec<Known>, Fault> {
     Ok(all)
 }
 
-/// Takes the session. Returns whether an earlier one goes on.
+/// Takes over the session. Returns whether an earlier session is resumed.
 pub async fn take(session: &Rc<Session>, is_clean: bool, will: Option<Will>) -> Result<bool, Fault> {
     let Session { hub, hold, .. } = &**session;
     let gateway = &hub.gateway;
@@ -131,7 +131,7 @@ pub async fn take(session: &Rc<Session>, is_clean: bool, will: Option<Will>) -> 
     Ok(is_present)
 }
 
-/// Goes on with a stored state.
+/// Resumes the session from a stored state.
 async fn resume(
     session: &Session,
     State { subscriptions, searches, next, open, received, .. }: State,
@@ -203,7 +203,7 @@ async fn resume(
 pub async fn leave(session: &Session) {
     let Session { hub, hold, inbox, .. } = session;
     let mut entry = Entry { left_ms: Some(wall_clock_ms()), ..session.snapshot() };
-    // The mark of this node goes on without the client.
+    // The mark of this node keeps advancing after the disconnect, so it must not apply to this entry.
     entry.state.iter_mut().for_each(|state| state.is_idle = false);
     // Until the connection has a state, the session still belongs to an earlier entry.
     let has_taken_over = session.entry.borrow().state.is_some();
@@ -211,8 +211,8 @@ pub async fn leave(session: &Session) {
     hub.feed.forget(inbox);
     inbox.clear();
     session.open.take();
-    // After a pause of this node, the client may be back on another one. A later connection publishes the
-    // will.
+    // After a pause of this node, the client may have reconnected to another node. That later connection then
+    // publishes the will.
     let has_will = entry.will.is_some() && hub.sessions.confirm(&hub.gateway, hold).await;
     // Another node has ended the session, or a later connection has not waited.
     let is_ended =

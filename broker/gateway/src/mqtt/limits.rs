@@ -2,49 +2,49 @@
 
 use std::time::Duration;
 
-/// The bytes of a packet from a client.
+/// The largest packet from a client, in bytes.
 pub const MAX_PACKET_BYTES: usize = 1 << 20;
 
-/// The bytes of a client id.
+/// The longest client id, in bytes.
 pub const MAX_CLIENT_ID_BYTES: usize = 256;
 
-/// The filters of a session.
+/// The most filters of a session.
 pub const MAX_FILTERS: usize = 1_000;
 
-/// The bytes of one filter.
+/// The longest filter, in bytes.
 pub const MAX_FILTER_BYTES: usize = 1 << 10;
 
-/// The levels of one filter.
+/// The most levels of one filter.
 pub const MAX_FILTER_LEVELS: usize = 32;
 
-/// The shared subscriptions among the filters of a session. Each is a worker in all partitions.
+/// The most shared subscriptions of a session. Each is a worker in all partitions.
 pub const MAX_SHARES: usize = 32;
 
-/// The messages that a client has not acknowledged, unless it wants fewer.
+/// The most unacknowledged messages of a client, unless it asks for fewer.
 pub const MAX_OPEN: usize = 64;
 
-/// The messages that wait in memory for one client. The client gets further ones from the log later.
+/// The most messages that wait in memory for one client. The client gets further ones from the log later.
 pub const MAX_WAITING: usize = 512;
 
-/// The bytes of those messages. Other clients share them.
+/// The most bytes of the messages that wait for one client. Other clients share that memory.
 pub const MAX_WAITING_BYTES: usize = 256 << 10;
 
 /// The records of a shared subscription that one client has at a time, with those that do not match.
 pub const SHARE_PREFETCH: usize = 32;
 
-/// The topic aliases of a client.
+/// The most topic aliases of a client.
 pub const MAX_ALIASES: u16 = 32;
 
-/// The bytes of all retained messages, which each node has in memory.
+/// The most bytes of all retained messages. Each node keeps them in memory.
 pub const MAX_RETAINED_BYTES: usize = 64 << 20;
 
 /// The number of retained topics that are compared with a filter before other clients get their turn.
 pub const RETAINED_IN_ONE_TURN: usize = 2_000;
 
-/// The bytes of all sessions, which each node has in memory.
+/// The most bytes of all sessions. Each node keeps them in memory.
 pub const MAX_SESSION_BYTES: usize = 128 << 20;
 
-/// The seconds for which a session stays without its client: 30 days.
+/// The longest time for which a session is kept without its client: 30 days.
 pub const MAX_EXPIRY_SECONDS: u32 = 30 * 24 * 3600;
 
 /// The sessions that are ended or stored at a time.

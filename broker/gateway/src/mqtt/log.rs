@@ -36,7 +36,7 @@ impl Log {
         }
     }
 
-    /// The next change of [`Log::next`].
+    /// Waits for the next change of [`Log::next`].
     pub fn advanced(&self) -> impl Future<Output = ()> + use<> {
         self.advanced.notified()
     }

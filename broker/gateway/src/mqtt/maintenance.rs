@@ -1,4 +1,4 @@
-//! What a node does by itself: it stores the offsets of its clients, and ends the sessions that no client
+//! The background task of a node: it stores the offsets of its clients, and ends the sessions that no client
 //! ends.
 //!
 //! Idle sessions are not stored again and again. The node stores one *mark* for all of them.
@@ -58,7 +58,7 @@ async fn start(server: &Server) -> Rc<Hub> {
         if gateways::are_possible(&server.gateway.shard) {
             match Hub::start(&server.gateway).await {
                 Ok(hub) => return hub,
-                // A new cluster needs a moment.
+                // The first attempts are not logged, because they normally fail in a new cluster.
                 Err(refusal) if attempt % 200 == 20 => {
                     tracing::warn!(%refusal, "the topics of MQTT are not ready; the broker tries again")
                 }
@@ -79,7 +79,7 @@ async fn store_progress(server: &Server, hub: &Hub) {
     let due = Vec::from_iter(server.connected.borrow().values().filter(is_due).cloned());
     let is_idle_now =
         |known: &Known| server.connected.borrow().get(&known.connection).is_some_and(|one| one.is_idle());
-    // The stored entries that the mark would move.
+    // The stored idle entries of this node, whose offsets the new mark would advance.
     let moved = || {
         let mut all = Vec::new();
         let follows = |known: &&Known| {
@@ -165,13 +165,13 @@ async fn end_sessions(hub: &Hub) {
     }
 }
 
-/// Marks an entry as left, or publishes its will if that is due, or removes it.
+/// Marks an entry as disconnected, or publishes its will if that is due, or removes the entry.
 async fn end(hub: &Hub, client: &str, known: &Known, is_replaced: bool) -> Result<(), Refusal> {
     let left_ms = known.entry.left_ms.or(Some(wall_clock_ms()));
     let state = hub.sessions.state_of(&known.entry);
     let mut entry = Entry { left_ms, state, ..Entry::clone(&known.entry) };
-    // The write that marks the entry as left shows whether a later connection has come. That connection
-    // publishes the will.
+    // The write that marks the entry as disconnected shows whether a later connection has come. That
+    // connection publishes the will.
     if known.entry.left_ms.is_some()
         && let Some(will) = entry.take_due_will().filter(|_| !is_replaced)
     {

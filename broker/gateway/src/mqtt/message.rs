@@ -59,7 +59,7 @@ impl Message {
         Message { topic, qos, retain, publisher: publisher.to_owned(), expires_at_ms, properties, payload }
     }
 
-    /// About the memory that the message takes.
+    /// An estimate of the memory that the message takes.
     pub fn bytes(&self) -> usize {
         let of_property = |(_, value): &(u8, Value)| match value {
             Value::Number(_) => 56,

@@ -2,7 +2,7 @@
 //!
 //! A message is a record with its topic as the key. The core reads each partition once, and matches the
 //! records against the filters of all its clients. A session has offsets instead of a queue: a client that is
-//! slow or returns reads on from there.
+//! slow or returns continues at its offsets.
 //!
 //! # Map
 //! - `codec`: packets, without I/O. `message` makes records of them, and back.

@@ -73,7 +73,8 @@ pub async fn publish(
     Ok(())
 }
 
-/// The code for a message that is refused. Without an answer that can have one, the connection must end.
+/// The reason code for a refused message. If no answer can carry the code, this returns the fault, which ends
+/// the connection.
 fn refuse(session: &Session, has_answer: bool, fault: Fault) -> Result<u8, Fault> {
     if !has_answer || session.terms.version == Version::V3 {
         return Err(fault);
@@ -105,7 +106,7 @@ async fn send(session: &Session, publish: Publish) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Takes a PUBREL. A repeated PUBREL succeeds too, because libraries would report its message as failed.
+/// Handles a PUBREL. A repeated PUBREL succeeds too, because libraries would report its message as failed.
 pub fn release(session: &Session, id: u16) {
     session.received.borrow_mut().remove(&id);
     session.sending.mark(Due { answer: Kind::PubComp, id, code: 0, arrived: now() });

@@ -17,7 +17,7 @@ use crate::mqtt::limits::{REPLAY_BYTES, REPLAY_KEPT_FOR};
 use crate::mqtt::log::Log;
 use crate::state::Gateway;
 
-/// All records in a range of offsets, and a reader that goes on after them.
+/// All records in a range of offsets, and a reader that continues after them.
 #[derive(Default)]
 struct Chunk {
     offsets: Range<i64>,

@@ -21,7 +21,7 @@ pub struct Retained {
     bytes: Cell<usize>,
 }
 
-/// A step of a search.
+/// The result of one step of a search for retained messages.
 pub enum Found {
     Message(Rc<Message>),
     /// No message matches up to this topic.

@@ -23,7 +23,7 @@ pub struct Server {
     /// `None` until the topics are read.
     pub hub: RefCell<Option<Rc<Hub>>>,
     pub has_hub: Notify,
-    /// By the numbers of their connections.
+    /// The sessions of the connected clients, by connection number.
     pub connected: RefCell<BTreeMap<u64, Rc<Session>>>,
 }
 
@@ -68,7 +68,7 @@ pub struct Due {
 pub struct Search {
     pub filter: String,
     pub subscription: Rc<Subscription>,
-    /// The last topic that was looked at.
+    /// The last topic that was compared with the filter.
     pub after: Option<String>,
 }
 
@@ -88,10 +88,10 @@ pub struct Session {
     pub inbox: Rc<Inbox>,
     /// The entry without its state, which is in the other fields.
     pub entry: RefCell<Entry>,
-    /// By filter, each with its workers if it is a shared subscription.
+    /// The subscriptions by filter. A shared subscription also has its workers.
     pub subscriptions: RefCell<BTreeMap<String, Subscribed>>,
     pub searches: RefCell<Vec<Search>>,
-    /// By packet id.
+    /// The unacknowledged messages, by packet id.
     pub open: RefCell<BTreeMap<u16, Open>>,
     /// How many of the open messages this connection has sent.
     pub in_flight: Cell<usize>,
@@ -155,8 +155,8 @@ impl Session {
         next
     }
 
-    /// The entry of the session as it is now. Of a session that ends with its connection, other nodes need
-    /// only the filters.
+    /// The entry of the session as it is now. If the session ends with its connection, other nodes need only
+    /// its filters.
     pub fn snapshot(&self) -> Entry {
         let subscriptions: BTreeMap<_, _> = self
             .subscriptions

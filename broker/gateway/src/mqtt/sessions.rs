@@ -72,10 +72,10 @@ impl Hold {
 
 pub struct Sessions {
     pub log: Log,
-    /// By client id, in the order of their epochs.
+    /// The entries of each client id, in the order of their epochs.
     entries: RefCell<BTreeMap<Rc<str>, Vec<Known>>>,
     marks: RefCell<BTreeMap<Run, Positions>>,
-    /// By the number of the connection.
+    /// The claims of this node's connections, by connection number.
     holds: RefCell<BTreeMap<u64, Rc<Hold>>>,
     bytes: Cell<usize>,
 }
@@ -216,7 +216,7 @@ impl Sessions {
         hold
     }
 
-    /// Whether a connection of this node has not left yet.
+    /// Whether a connection of this node still holds its claim.
     pub fn is_held(&self, connection: u64) -> bool {
         self.holds.borrow().contains_key(&connection)
     }
@@ -225,7 +225,7 @@ impl Sessions {
         self.holds.borrow_mut().remove(&hold.connection);
     }
 
-    /// Waits until all connections of this node have left.
+    /// Waits until all connections of this node have released their claims.
     pub async fn all_released(&self) {
         while !self.holds.borrow().is_empty() {
             sleep(RETRY_AFTER / 10).await;

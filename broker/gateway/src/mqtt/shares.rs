@@ -62,7 +62,7 @@ impl Member {
         let failed = |error: AdminError| Reason::Unspecified.because(error);
         let client = gateway.client().await.map_err(unavailable)?;
         if gateway.shard.groups().borrow().get(&self.group).is_none() {
-            // A message must not die because its clients have lost their connections.
+            // A message must not become dead only because its clients have lost their connections.
             client
                 .admin()
                 .alter_queue(&self.group, [(DELIVERIES.to_owned(), Some("-1".to_owned()))])

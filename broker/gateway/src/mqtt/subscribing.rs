@@ -26,7 +26,7 @@ pub async fn subscribe(
     filters: Vec<(String, u8)>,
 ) -> Result<(), Fault> {
     let Session { hub, inbox, .. } = session;
-    // A subscription begins after what the client has published.
+    // The subscription must begin after the messages that this client has already published.
     session.sending.drained().await;
     hub.catch_up().await;
     session.is_paused.set(true);

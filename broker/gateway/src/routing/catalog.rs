@@ -19,7 +19,7 @@ use crate::refusal::{Cause, Refusal};
 
 /// The bindings of one exchange.
 struct Routes {
-    /// By binding key, and by the key of the entry.
+    /// The bindings by binding key, and then by the key of their entry.
     by_key: BTreeMap<String, BTreeMap<Rc<str>, Rc<Binding>>>,
     filters: Filters<Rc<str>, Rc<Binding>>,
 }
@@ -33,7 +33,7 @@ pub struct Catalog {
     queues: BTreeMap<String, Rc<Queue>>,
     /// The full names of the queues, by the ids of their topics.
     by_topic: BTreeMap<u64, String>,
-    /// By the full name of the exchange.
+    /// The bindings of each exchange, by its full name.
     routes: BTreeMap<String, Routes>,
 }
 
@@ -43,7 +43,7 @@ impl Catalog {
         self.table.version() != Some(entries::version(shard))
     }
 
-    /// Takes over the entries that have changed.
+    /// Applies the entries that have changed in the metadata.
     pub(crate) fn follow(&mut self, shard: &Shard) {
         for change in entries::update(shard, &mut self.table) {
             self.apply(change);
@@ -242,7 +242,7 @@ impl Routes {
     }
 }
 
-/// The argument of a binding that says how many of the others must match.
+/// The argument of a binding that says whether all other arguments must match, or any.
 pub(super) const X_MATCH: &str = "x-match";
 
 fn has_headers(binding: &Binding, headers: &[Header]) -> bool {

@@ -168,16 +168,16 @@ impl Consumer {
         }
     }
 
-    /// Waits a moment for the first messages of a queue with priorities. Programs expect them together, as
-    /// the messages of other queues arrive.
+    /// Waits a moment for the first messages of a queue with priorities. Applications expect these messages
+    /// to arrive together, as in other queues.
     pub async fn filled(&self) {
         if self.queue.options.max_priority > 0 {
             let _ = timeout(UNREAD_FOR, self.worker.filled()).await;
         }
     }
 
-    /// Waits until the client can take a message, and for that message. It fails if the queue is deleted, or
-    /// the client has lost its permission.
+    /// Waits until the client can take a message, and then for the next message. Fails if the queue is
+    /// deleted, or the client has lost its permission.
     pub async fn next(&self) -> Result<(ConsumedRecord, Unacknowledged), Refusal> {
         loop {
             if self.wire.outbox.is_full() || self.wire.user.is_paused(Rate::Consume) {

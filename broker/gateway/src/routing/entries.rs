@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use super::names::{Vhost, topic_of};
 
-/// The key of an exchange is this and its full name.
+/// The key of an exchange is this prefix and the exchange's full name.
 pub(super) const EXCHANGE: &str = "exchange.";
-/// The key of a queue is this and its full name.
+/// The key of a queue is this prefix and the queue's full name.
 pub(super) const QUEUE: &str = "queue.";
-/// The key of a binding is this and its JSON. So equal bindings are one.
+/// The key of a binding is this prefix and the binding's JSON. So equal bindings share one entry.
 pub(super) const BINDING: &str = "binding.";
 
 /// Any entry of the gateways.
@@ -22,7 +22,7 @@ pub(super) enum Declared {
     Exchange(Exchange),
     Queue(Rc<Queue>),
     Binding(Rc<Binding>),
-    /// A later release can add further kinds. This one ignores them.
+    /// A later release can add further kinds. This release ignores them.
     Other,
 }
 
@@ -99,7 +99,7 @@ impl Exchange {
         Some(Exchange { kind, durable: true, ..Exchange::default() })
     }
 
-    /// What a second declaration must repeat, with RabbitMQ's names.
+    /// The arguments that must be equal when the exchange is declared again, with RabbitMQ's names.
     pub(super) fn arguments(&self) -> Vec<(&'static str, String)> {
         vec![
             ("type", self.kind.name().to_owned()),
@@ -149,7 +149,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// What a second declaration must repeat, with RabbitMQ's names.
+    /// The arguments that must be equal when the queue is declared again, with RabbitMQ's names.
     pub fn arguments(&self) -> Vec<(&'static str, String)> {
         vec![
             ("durable", self.durable.to_string()),

@@ -34,7 +34,7 @@ impl RoutingContext<'_> {
         if let Some(exchange) = find()? {
             return Ok(exchange);
         }
-        // Another node may just have declared it.
+        // Another node may just have declared the exchange.
         catch_up(&self.gateway.shard).await;
         find()?
             .ok_or_else(|| Cause::NotFound.because(format!("no exchange '{name}' in vhost '{}'", self.vhost)))

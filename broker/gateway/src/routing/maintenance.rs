@@ -19,7 +19,7 @@ use crate::state::Gateway;
 
 /// Runs for as long as the node, on one of its cores.
 pub async fn run(gateway: Rc<Gateway>) {
-    // When to look at a queue again, by the id of its topic.
+    // When to check each queue again, by the id of its topic.
     let mut due = BTreeMap::<u64, Instant>::new();
     loop {
         sleep(MAINTENANCE_EVERY).await;
@@ -60,7 +60,7 @@ fn unused_for(queue: &Queue) -> Option<Duration> {
         .min()
 }
 
-/// Deletes a queue if it has ended. Returns when to look again.
+/// Deletes a queue if it has ended. Returns the time until the next check.
 async fn look_at(gateway: &Gateway, queue: &Queue) -> Result<Duration, Refusal> {
     catch_up(&gateway.shard).await;
     let left = match unused_for(queue) {

@@ -36,7 +36,7 @@ impl Vhost {
         [&self.0, name].concat()
     }
 
-    /// The name by which its clients know an exchange or a queue.
+    /// The name by which the clients of this virtual host know an exchange or a queue.
     pub fn local<'a>(&self, full: &'a str) -> &'a str {
         full.strip_prefix(&self.0).unwrap_or(full)
     }

@@ -1,4 +1,4 @@
-//! Takes a message to its queues.
+//! Routes a message, and sends it to its queues.
 
 use std::rc::Rc;
 
@@ -102,8 +102,9 @@ impl<T> Sending<T> {
         }
     }
 
-    /// Counts one more message for a queue with this limit. The leader is asked only when the known room is
-    /// used up or old, so publishers on several cores can exceed the limit together.
+    /// Counts one more message for a queue with this limit. The leader is asked for the length only when the
+    /// cached free space is used up or outdated, so publishers on several cores can exceed the limit
+    /// together.
     async fn take_place(&self, queue: &Queue, most: u64) -> Result<(), Refusal> {
         let all = &self.gateway().room_in_queues;
         let take = || {

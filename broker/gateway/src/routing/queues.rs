@@ -237,7 +237,7 @@ impl RoutingContext<'_> {
     pub async fn queue<A: Action>(self, name: &str) -> Result<Rc<Queue>, Refusal> {
         let full = self.full(name)?;
         if self.gateway.queue(&full) == Ok(None) {
-            // Another node may just have declared it.
+            // Another node may just have declared the queue.
             catch_up(&self.gateway.shard).await;
         }
         let found = self.gateway.queue(&full);
@@ -303,7 +303,7 @@ impl RoutingContext<'_> {
             if !name.is_empty() {
                 catch_up(&gateway.shard).await;
             }
-            // As for a queue that can be read, the permission comes first.
+            // Checks the permission before it reports an unreadable entry, as for a readable queue.
             let found = gateway.queue(&new.name).or_else(|error| self.check_visible(&new).and(Err(error)))?;
             match found {
                 Some(old) if old.owner.is_some_and(|owner| owner.run.has_ended(&gateway.shard)) => {
@@ -373,7 +373,8 @@ impl RoutingContext<'_> {
         Ok(())
     }
 
-    /// Deletes a queue, if `check` accepts its figures. Returns its number of messages.
+    /// Deletes a queue, if `check` accepts its numbers of messages and consumers. Returns its number of
+    /// messages.
     pub async fn delete_queue(
         self,
         queue: &Queue,

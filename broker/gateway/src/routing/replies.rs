@@ -12,7 +12,7 @@ use crate::refusal::Refusal;
 use crate::sending::Sending;
 use crate::state::Gateway;
 
-/// What a client consumes, and names in `reply_to`.
+/// The name of the pseudo-queue that a client consumes for direct replies, and sets in `reply_to`.
 pub const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to";
 pub const PARTITIONS: u32 = 8;
 

@@ -44,7 +44,7 @@ impl Frame {
         Frame { command: command.to_owned(), headers, body: Bytes::new() }
     }
 
-    /// Of repeated headers, the first one counts.
+    /// The value of a header. If the header is repeated, the first one counts.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
@@ -54,14 +54,15 @@ impl Frame {
         self.get(name)?.trim().to_ascii_lowercase().parse().ok()
     }
 
-    /// About the memory that the frame takes.
+    /// An estimate of the memory that the frame takes.
     pub fn bytes(&self) -> usize {
         self.body.len()
             + self.headers.iter().map(|(name, value)| name.len() + value.len() + 48).sum::<usize>()
             + 128
     }
 
-    /// A header that the version cannot express is left out: it would end the frame, or add headers.
+    /// Encodes the frame. A header that the version cannot express is left out: it would end the frame, or
+    /// add headers.
     pub fn encode(&self, version: Version) -> BytesMut {
         let mut to = BytesMut::with_capacity(self.bytes());
         to.put_slice(self.command.as_bytes());
@@ -96,7 +97,7 @@ fn escapes_of(command: &str, version: Version) -> &'static [(char, char)] {
     if ["CONNECT", "STOMP", "CONNECTED"].contains(&command) { &[] } else { version.escapes() }
 }
 
-/// Takes frames from a stream. It looks at each byte once, however the bytes arrive.
+/// Takes frames from a stream. Each byte is scanned once, however the stream is split.
 #[derive(Default)]
 pub struct Decoder {
     /// The frame whose body is next, and its `content-length`.
@@ -161,7 +162,7 @@ impl Decoder {
         let escapes = escapes_of(&command, version);
         let header = |line: &str| {
             let (name, value) = line.split_once(':').ok_or("a header has no colon")?;
-            // Only version 1.0 allows spaces around names and values. A password may have some of its own.
+            // Only version 1.0 allows spaces around names and values. Spaces in a password are kept.
             let is_padded = version == Version::V1_0 && name != "passcode";
             let (name, value) = if is_padded { (name.trim(), value.trim()) } else { (name, value) };
             Ok((unescaped(name, escapes)?, unescaped(value, escapes)?))

@@ -26,7 +26,7 @@ use crate::wire::{Ended, Reader};
 
 struct Connection {
     session: Rc<Session>,
-    /// By id.
+    /// The subscriptions, by the ids that the client has given them.
     subscriptions: BTreeMap<String, Rc<Subscription>>,
     /// The ids of the subscriptions, by their numbers.
     ids: BTreeMap<u64, String>,
@@ -87,7 +87,7 @@ impl Connection {
         let mut decoder = Decoder::default();
         let meters = session.wire.gateway.shard.meters();
         loop {
-            // The client must not go on after a message that was not stored.
+            // No further frame is handled after a message was not stored.
             let frame = session.unless_failed(next_frame(&session, reader, &mut decoder)).await??;
             let receipt = frame.get("receipt").map(str::to_owned);
             let arrived = now();
@@ -279,7 +279,7 @@ impl Connection {
     }
 }
 
-/// `None`: the connection has ended.
+/// Receives the next frame. `None`: the connection has ended.
 async fn next_frame(session: &Session, reader: &mut Reader, decoder: &mut Decoder) -> Option<Frame> {
     loop {
         match decoder.take(&mut reader.input.bytes, session.version) {

@@ -10,7 +10,7 @@ use crate::routing::publishing::Message;
 use crate::stomp::codec::Frame;
 use crate::stomp::destination::REPLY_QUEUE;
 
-/// The names in frames, and in records.
+/// The name of each property as a header of a frame, and as a header of a record.
 const PROPERTIES: [(&str, &str); 11] = [
     ("content-type", stored::CONTENT_TYPE),
     ("content-encoding", stored::CONTENT_ENCODING),
@@ -25,7 +25,7 @@ const PROPERTIES: [(&str, &str); 11] = [
     ("app-id", stored::APP_ID),
 ];
 
-/// Headers about one frame. They are not stored, and a record cannot bring them.
+/// Headers that describe one frame. They are not stored, and are never taken from a record.
 const OF_FRAMES: [&str; 9] = [
     "ack",
     "content-length",

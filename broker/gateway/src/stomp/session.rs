@@ -115,7 +115,7 @@ impl Session {
         self.failed.notify_all();
     }
 
-    /// Does some work. `None`: the work was dropped, because the connection has failed.
+    /// Awaits `work`. `None`: the work was dropped, because the connection has failed.
     pub async fn unless_failed<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         if self.error.borrow().is_some() {
             return None;

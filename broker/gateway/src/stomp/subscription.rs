@@ -44,7 +44,7 @@ pub struct Subscription {
     /// The full name of the exchange to which the subscription's own queue is bound.
     exchange: Option<String>,
     sent: Cell<u64>,
-    /// By the second part of their ids.
+    /// The messages that the client has not settled, by the second part of their ids.
     unacknowledged: RefCell<BTreeMap<u64, Unacknowledged>>,
     task: Cell<Option<Task<()>>>,
 }
@@ -228,7 +228,7 @@ impl Subscription {
     }
 }
 
-/// How a frame wants to settle its messages, and how many it wants at a time.
+/// The ack mode and the prefetch that a SUBSCRIBE asks for.
 fn terms(frame: &Frame) -> Result<(Mode, usize), Refusal> {
     let mode = match frame.get("ack").unwrap_or("auto") {
         "auto" => Mode::Auto,

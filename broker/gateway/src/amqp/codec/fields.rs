@@ -52,7 +52,7 @@ impl Reader {
 
 pub struct Writer<'a> {
     pub to: &'a mut BytesMut,
-    /// The end of the byte with the last bit, and how many bits that has.
+    /// The position after the byte with the last written bit, and how many bits of that byte are used.
     bits: (usize, u8),
 }
 

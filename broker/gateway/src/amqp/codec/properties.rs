@@ -14,7 +14,7 @@ enum Type {
     Table,
 }
 
-/// In the order of their flags, from the highest bit on.
+/// All properties, in the order of their flags, from the highest bit on.
 const ALL: [(&str, Type); 14] = [
     (names::CONTENT_TYPE, Type::Short),
     (names::CONTENT_ENCODING, Type::Short),
@@ -40,7 +40,7 @@ pub struct Properties {
 }
 
 impl Properties {
-    /// The name of the property that a header of a record has, if it has one.
+    /// The property with the name of this record header, if there is one.
     pub fn named(header: &str) -> Option<&'static str> {
         ALL.iter().find(|(name, kind)| *name == header && *kind != Type::Table).map(|(name, _)| *name)
     }

@@ -11,13 +11,13 @@ pub struct Table(pub Vec<(String, Value)>);
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     Bool(bool),
-    /// With the letter of its type, so that a consumer gets the type that was published.
+    /// An integer with its type code, so that a consumer gets the type that was published.
     Integer(u8, i64),
     /// The bits of an `f32`, which are equal to themselves also for NaN.
     Float(u32),
     /// The bits of an `f64`.
     Double(u64),
-    /// The digits after the point, and all digits.
+    /// The number of digits after the decimal point, and the value without the point.
     Decimal(u8, i32),
     Text(Bytes),
     Binary(Bytes),
@@ -28,7 +28,7 @@ pub enum Value {
     Void,
 }
 
-/// The bytes of an integer of this type, and whether it has a sign.
+/// The size in bytes of an integer of this type, and whether it is signed.
 fn integer_type(letter: u8) -> Option<(usize, bool)> {
     Some(match letter {
         b'b' | b'B' => (1, letter == b'b'),

@@ -43,7 +43,7 @@ pub enum Kind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Packet {
     Connect(Box<Connect>),
-    /// Whether the session is present, and the code as its version has it.
+    /// Whether the session is present, and the reason code in the form of the client's protocol version.
     ConnAck(bool, u8, Properties),
     Publish(Publish),
     /// PUBACK, PUBREC, PUBREL or PUBCOMP, with its packet id and its reason code.

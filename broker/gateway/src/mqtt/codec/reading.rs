@@ -1,4 +1,4 @@
-//! Makes packets of bytes.
+//! Decodes packets.
 
 use bytes::BytesMut;
 
@@ -8,7 +8,7 @@ use super::properties::{
 };
 use super::{Connect, Kind, Packet, Publish, Version};
 
-/// The bytes of the packet at the front, if its header is complete.
+/// The length of the first packet in `bytes`, if its header is complete.
 pub fn whole_length(bytes: &[u8]) -> Result<Option<usize>, Fault> {
     Ok(varint(bytes.get(1..).unwrap_or_default())?.map(|(rest, length)| 1 + length + rest as usize))
 }
@@ -82,7 +82,7 @@ fn read(from: &mut Reader, first: u8, version: Version) -> Result<Packet, Fault>
         .into_iter()
         .find(|kind| *kind as u8 == first >> 4)
         .ok_or_else(|| Reason::ProtocolError.because("a packet has type 0, or is an AUTH"))?;
-    // Version 3.1 marks any packet that is sent again.
+    // Version 3.1 sets the DUP flag also in packets other than PUBLISH.
     let repeated = if version == Version::V3 && kind.flags() != 0 { 8 } else { 0 };
     if kind != Publish && first & 15 & !repeated != kind.flags() {
         return Err(malformed("a packet has reserved flags"));

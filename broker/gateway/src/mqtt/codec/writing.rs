@@ -1,4 +1,4 @@
-//! Makes bytes of packets.
+//! Encodes packets.
 
 use bytes::{BufMut, BytesMut};
 
