@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use crate::describe::problem::Problem;
 
-/// The bytes of the bodies that handlers have.
+/// Limits the total bytes of the request bodies that handlers hold.
 static BODIES: Semaphore = Semaphore::const_new(MAX_HTTP_BODIES_BYTES);
 
 /// Receives at most `most` bytes. They count until the permit is dropped.

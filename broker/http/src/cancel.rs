@@ -1,8 +1,8 @@
-//! Ties a task to a value.
+//! A guard that aborts a task when the guard is dropped.
 
 use tokio::task::AbortHandle;
 
-/// Ends a task when it is dropped.
+/// Aborts a task when this value is dropped.
 pub struct Cancel(pub AbortHandle);
 
 impl Drop for Cancel {

@@ -18,7 +18,7 @@ pub struct Cursor {
     pub topic_id: u64,
     /// The reader also reads partitions that are added. Partitions without an offset begin at 0.
     pub has_all: bool,
-    /// By partition.
+    /// The next offset of each partition.
     pub offsets: BTreeMap<u32, i64>,
 }
 

@@ -40,14 +40,14 @@ pub struct Window {
     pub step_ms: u32,
     /// How many slots there are.
     pub slots: u16,
-    /// How long ago the last one has ended.
+    /// How long ago the last slot has ended.
     pub ago_ms: u32,
 }
 
 /// The slots of a [`Window`], the oldest first. `None`: the node does not know.
 pub type Line = Vec<Option<Slot>>;
 
-/// The figures of some time. Rates are for a second.
+/// The figures of one time interval. Rates are per second.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[allow(missing_docs, reason = "the names say it")]
@@ -87,7 +87,7 @@ impl Slot {
     }
 }
 
-/// The seconds within which this share of a histogram lies, as Prometheus estimates them.
+/// Estimates a quantile of a histogram in seconds, as Prometheus does.
 pub fn quantile(buckets: &[f32], share: f64) -> Option<f64> {
     let mut left = share * buckets.iter().map(|rate| f64::from(*rate)).sum::<f64>();
     if left <= 0.0 {
@@ -136,9 +136,9 @@ pub struct Present {
     pub crowded: u64,
     /// The node's part of each mirror, by name.
     pub mirrors: BTreeMap<String, Mirror>,
-    /// `None` without an object store.
+    /// The state of the object store. `None` if the cluster has none.
     pub remote: Option<Remote>,
-    /// By name.
+    /// The figures of each topic, by name.
     pub topics: BTreeMap<String, Topic>,
     /// The consumer groups that the node coordinates, and the queues in the partitions that it leads.
     pub readers: Vec<Reader>,
@@ -198,7 +198,7 @@ pub struct Topic {
     pub records_in: f32,
     pub bytes_in: f32,
     pub bytes_out: f32,
-    /// Includes the replicas.
+    /// The stored bytes, including all replicas.
     pub stored_bytes: u64,
     /// The seconds since the topic's last record. `None`: it had none since the start of the node.
     pub idle: Option<f32>,
@@ -218,12 +218,13 @@ pub struct Reader {
     pub lag: Option<(i64, f64)>,
     /// For a group without offsets: the records in the partitions that its members have.
     pub uncommitted: i64,
-    /// By how many records the lag has grown in a second, in about the last minute.
+    /// The growth of the lag in records per second, over about the last minute.
     pub growth: f64,
-    /// The records that a consumer group has passed in a second of that time, and those that were appended.
+    /// The records per second that a consumer group has consumed, and that were appended, over the same time
+    /// as `growth`.
     pub rates: Option<(f64, f64)>,
     /// For how many seconds the offset of a partition with records left has not moved. In a queue: for how
-    /// many the oldest batch has been the same one.
+    /// many seconds the oldest batch has been the same one.
     pub standing: f64,
     /// The jobs that workers have.
     pub out: u64,

@@ -52,8 +52,8 @@ struct Held {
     _timer: Cancel,
 }
 
-/// The ids of jobs whose reply is not sent yet. If the client leaves before that, this is dropped, and gives
-/// them back without counting a delivery.
+/// The ids of jobs whose reply is not sent yet. If the client disconnects first, dropping this value releases
+/// the jobs without counting a delivery.
 struct Unsent(Vec<String>);
 
 impl Unsent {
@@ -152,7 +152,7 @@ pub async fn take(call: Call) -> Answer {
     Ok((headers, Body::from_stream(sending)).into_response())
 }
 
-/// A queue without any leader is not an empty one.
+/// Fails if no partition of the queue has a leader, so that the queue does not look empty.
 async fn check_leaders(client: &Client, call: &Call) -> Result<(), Problem> {
     let silent = || Problem::unavailable("no leader of the queue answers; see `ringlog cluster status`");
     let all =

@@ -33,7 +33,8 @@ pub async fn append(mut call: Call, body: Body) -> Answer {
         false => vec![raw(body, &call.query)?],
     };
     if let Some(offset) = call.query.number("offset", 0..=i64::MAX)? {
-        // Each record would be decided alone, so a later one could follow the record of another writer.
+        // The broker checks the offset of each record separately. So with several records, a later one could
+        // follow the record of another writer.
         let [record] = &mut records[..] else {
             return Err(Problem::invalid("`offset` needs a request with one record"));
         };
@@ -44,7 +45,7 @@ pub async fn append(mut call: Call, body: Body) -> Answer {
     }
     let (producer, topic) = (call.inner().await?.producer, call.part("topic"));
     let results = deliver(&producer, topic, &records).await;
-    // The status must not invite a retry if a record may have been written.
+    // The status must not suggest a retry if a record may have been written.
     let problems = results.iter().filter_map(|result| result.as_ref().err());
     let worst = problems.min_by_key(|problem| problem.status != StatusCode::GATEWAY_TIMEOUT);
     let written = results.iter().flatten().count();

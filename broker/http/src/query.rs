@@ -13,7 +13,7 @@ use crate::describe::problem::Problem;
 pub struct Query(Vec<(String, String)>);
 
 impl Query {
-    /// A parameter that is not `known` is refused, because it may be a misspelled one.
+    /// Parses a query string. A parameter that is not in `known` is refused, because it may be misspelled.
     pub fn parse(text: &str, known: &[&str]) -> Result<Query, Problem> {
         let pairs: Vec<_> = form_urlencoded::parse(text.as_bytes()).into_owned().collect();
         for (name, value) in &pairs {

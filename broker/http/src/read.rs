@@ -49,7 +49,7 @@ pub async fn records(call: Call) -> Answer {
             }
             Ok(Ok(Step::Passed(bytes))) => searched += bytes,
             Ok(Err(problem)) if count == 0 => return Err(problem),
-            // The next request begins at the problem.
+            // Returns the records so far. The next request begins at the offset that has failed.
             Ok(Err(_)) | Err(_) => break,
         }
     }

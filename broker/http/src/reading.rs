@@ -24,7 +24,7 @@ use crate::users::User;
 
 /// A read often takes a few records and ends, so less is received in advance than a consumer would.
 pub const PREFETCH_BYTES: usize = 256 << 10;
-/// No event says that a reader has reached an open transaction, so the reader checks its positions at this
+/// No event reports that a reader has reached an open transaction, so the reader checks its positions at this
 /// interval.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// The other partitions wait this long for a preferred one, which may have no leader.
@@ -47,7 +47,7 @@ pub struct Reading {
     filters: Vec<Filter>,
     /// The partitions that may have more records now.
     unfinished: BTreeSet<u32>,
-    /// With `decode=schema`.
+    /// The registry and the user for decoding, if the request has `decode=schema`.
     decoder: Option<(Registry, User)>,
     /// A record that waits for its schema. It is here so that a dropped future does not lose it.
     undecoded: Option<ConsumedRecord>,

@@ -180,7 +180,7 @@ fn parse(object: &[u8]) -> Result<Parsed, String> {
 }
 
 impl GivenData {
-    /// `object` is the text that this was parsed from.
+    /// The bytes of the key or the value. `object` is the text that it was parsed from.
     fn bytes(&self, object: &[u8]) -> Result<Option<Vec<u8>>, String> {
         if self.data.is_none() {
             return Ok(None);

@@ -50,7 +50,7 @@ pub async fn open(call: Call) -> Answer {
     if goes_on {
         check_starts(&call, &reading.cursor).await?;
     }
-    // A refusal must be a status, because an `EventSource` connects again after any stream.
+    // A refusal must be an HTTP status, because an `EventSource` reconnects whenever a stream ends.
     let mut chunk = position(&reading);
     if let Ok(first) = timeout(FIRST_STEP_WITHIN, reading.next()).await
         && let Step::Record(record) = first?
@@ -123,7 +123,7 @@ fn write_record(chunk: &mut Vec<u8>, reading: &Reading, record: &ConsumedRecord)
     chunk.extend_from_slice(b"\n\n");
 }
 
-/// Sends events until the reader leaves or there is a problem.
+/// Sends events until the reader disconnects or there is a problem.
 async fn send(mut reading: Reading, mut chunk: Vec<u8>, chunks: &mpsc::Sender<Bytes>) -> Option<()> {
     loop {
         if chunk.is_empty() {

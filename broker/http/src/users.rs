@@ -77,7 +77,7 @@ impl Users {
         inner
     }
 
-    /// Runs while there are clients.
+    /// Removes unused clients regularly. Ends when no client is left.
     async fn forget_unused(self: Arc<Self>) {
         loop {
             sleep(HTTP_USER_KEPT_FOR / 4).await;

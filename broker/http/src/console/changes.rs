@@ -167,7 +167,7 @@ impl Sent<'_> {
                 .delete_topic(self.confirmed("topic")?)
                 .await
                 .map(|()| "/console/topics".to_owned())?),
-            // The producer would wait for space until its time is over.
+            // If all disks are full, the producer would wait for space until its timeout.
             "produce"
                 if self
                     .visit

@@ -31,7 +31,7 @@ pub struct History {
     pub slots: Line,
     /// For each slot, whether a node lacks it.
     pub is_partial: Vec<bool>,
-    /// In Unix milliseconds.
+    /// The time range of the history, in Unix milliseconds.
     pub time: Range<i64>,
     /// When nodes have started.
     pub starts: Vec<i64>,
@@ -63,10 +63,10 @@ pub struct Chart {
     pub link: String,
 }
 
-/// A figure of a slot.
+/// Selects one figure of a slot.
 pub type Figure = fn(&Slot) -> f32;
 
-/// Draws heights from 0 to 1. A gap stays a gap.
+/// Draws a line through heights from 0 to 1. `None` leaves a gap.
 fn trace(heights: &[Option<f64>]) -> Trace {
     let (mut trace, step) = (Trace::default(), WIDTH / (heights.len().max(2) - 1) as f64);
     let points =
@@ -115,12 +115,12 @@ impl History {
         trace(&Vec::from_iter(values.iter().map(|value| value.map(|value| value / top))))
     }
 
-    /// Amounts, on an axis from zero. Each figure has a name and a colour.
+    /// A chart of amounts, on an axis from zero. Each figure has a name and a colour.
     pub fn amounts(&self, title: &'static str, unit: Unit, figures: &[(&'static str, u8, Figure)]) -> Chart {
         self.linear(title, unit, figures, round_up)
     }
 
-    /// The lag as a time.
+    /// A chart of the lag as a time.
     pub fn lag(&self, title: &'static str) -> Chart {
         let top = |peak| {
             ROUND_TIMES.into_iter().find(|top| *top >= peak).unwrap_or(round_up(peak / 86_400.0) * 86_400.0)

@@ -60,7 +60,7 @@ pub fn latency(seconds: f64) -> String {
     micros(seconds * 1e6).replace(".00 ", " ").replace(".0 ", " ")
 }
 
-/// A time span for people.
+/// A time span in human-readable form.
 pub fn time(seconds: f64) -> String {
     match seconds {
         ..10.0 => format!("{} s", scaled(seconds).0),
@@ -94,7 +94,7 @@ pub fn counted(count: impl TryInto<u64>, noun: &str) -> String {
     format!("{} {noun}{}", grouped(count), if count == 1 { "" } else { "s" })
 }
 
-/// The beginning of a text from outside, with visible control characters.
+/// The beginning of an untrusted text, with its control characters escaped.
 pub fn shown(text: &str) -> String {
     match text.char_indices().nth(SHOWN_CHARS) {
         Some((end, _)) => format!("{}…", one_line(&text[..end])),
@@ -109,7 +109,7 @@ pub fn sentence(text: &str) -> String {
     letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).chain(['.']).collect()
 }
 
-/// A word of a command line.
+/// Quotes a text as one word of a shell command, if it needs quotes.
 pub fn quoted(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_@%+=:,./-".contains(letter);
     match !text.is_empty() && text.chars().all(is_plain) {
@@ -131,7 +131,7 @@ pub fn address(path: &str, parameters: &[(&str, &str)]) -> String {
     if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
 }
 
-/// A name as one part of a path.
+/// Escapes a name for use as one segment of a URL path.
 pub fn in_path(name: &str) -> String {
     String::from_iter(form_urlencoded::byte_serialize(name.as_bytes())).replace('+', "%20")
 }
@@ -144,7 +144,8 @@ pub fn record_path(topic: &str, partition: u32, offset: i64) -> String {
     format!("{}/{partition}/{offset}", topic_path(topic))
 }
 
-/// The name is a parameter, because a browser would change a path with a group `..`.
+/// The URL of a group's page. The name is a query parameter, because a browser would rewrite a path with the
+/// group `..`.
 pub fn group_path(group: &str) -> String {
     address("/console/group", &[("name", group)])
 }

@@ -69,7 +69,7 @@ fn write_csv(out: &mut impl Write, record: &ConsumedRecord) -> io::Result<()> {
     write!(out, "{},{},{},{key},{value}\r\n", moment(record.timestamp_ms), record.partition, record.offset)
 }
 
-/// A spreadsheet would run a text that begins like a formula.
+/// Formats one CSV field. A spreadsheet must not execute a text that begins like a formula.
 fn csv_field(bytes: &[u8]) -> String {
     let Ok(text) = str::from_utf8(bytes) else { return format!("base64:{}", STANDARD.encode(bytes)) };
     let is_formula = text.trim_start_matches(' ').starts_with(['=', '+', '-', '@', '\t', '\r', '\n']);

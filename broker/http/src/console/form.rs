@@ -35,7 +35,7 @@ impl Field {
         Field { is_required: true, ..Field::new(name, label, Input::Line) }
     }
 
-    /// The first choice is the default.
+    /// A field with a list of choices. The first choice is the default.
     pub fn choice(name: &'static str, label: &str, all: impl IntoIterator<Item: ToString>) -> Field {
         let all = Vec::from_iter(all.into_iter().map(|one| one.to_string()));
         Field {

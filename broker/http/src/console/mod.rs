@@ -1,4 +1,4 @@
-//! The console: pages for people, below `/console`. `docs/console.md` describes them.
+//! The console: web pages, below `/console`. `docs/console.md` describes them.
 //!
 //! `routes` names a function for each path. A function of `pages` gets a `visit`, asks the cluster as the
 //! user, and returns the blocks of its page (`view`, `table`, `form`, `chart`, `value`). `render` turns those

@@ -1,4 +1,4 @@
-//! Limits how fast the searches of a node read. A core that reads for them makes its producers wait.
+//! Limits how fast the searches of a node read. While a core reads for a search, its producers wait.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

@@ -41,7 +41,7 @@ pub struct Frame {
     pub page: Page,
     pub verdict: Verdict,
     pub ranges: Vec<Link>,
-    /// Empty without a login.
+    /// The user's name. Empty if the user is not authenticated.
     pub user: String,
     pub has_session: bool,
 }
@@ -73,14 +73,14 @@ pub fn html(status: StatusCode, template: &impl Template) -> Response {
     response
 }
 
-/// Says why there is no page. While the broker starts, the browser asks again.
+/// An error page for a refused request. While the broker starts, the browser reloads it.
 pub fn refusal_page(problem: &Problem) -> Response {
     let waits = problem.status == StatusCode::SERVICE_UNAVAILABLE;
     let (title, state) = if waits { ("Not serving", State::Warn) } else { ("Refused", State::Bad) };
     html(problem.status, &Alone { title, state, reason: sentence(&problem.reason), login: None, waits })
 }
 
-/// The form for a login, which then leads to `next`. `failure` says why the last one has failed.
+/// The login form, which then redirects to `next`. `failure` is the reason why the last attempt has failed.
 pub fn login_page(next: &str, failure: Option<&str>) -> Response {
     let status = if failure.is_some() { StatusCode::FORBIDDEN } else { StatusCode::OK };
     let (reason, login) =
@@ -91,7 +91,7 @@ pub fn login_page(next: &str, failure: Option<&str>) -> Response {
 /// Receives the fields of the form for a login.
 ///
 /// # Errors
-/// If they are too long, or the browser leaves.
+/// If the fields are too long, or the browser disconnects.
 pub async fn read_form(body: Body) -> Result<Bytes, Problem> {
     axum::body::to_bytes(body, MAX_ADMIN_REQUEST_BYTES).await.map_err(Problem::invalid)
 }
@@ -104,7 +104,7 @@ pub fn redirect(path: &str, parameters: &[(&str, &str)]) -> Response {
     (StatusCode::SEE_OTHER, [(header::LOCATION, location)]).into_response()
 }
 
-/// The style sheet, the script and the icons of a tab. They are the same for all, and need no login.
+/// The style sheet, the script and the favicons. They are the same for all users, and need no authentication.
 pub fn file(path: &str) -> Option<Response> {
     let name = path.strip_prefix("/console/files/")?;
     let colours = [("good", "1a7a3c"), ("unknown", "7d8794"), ("warn", "d49000"), ("bad", "c62a2f")];

@@ -22,7 +22,7 @@ use crate::describe::problem::Problem;
 use crate::filter::Filter;
 use crate::reading::{bytes_of, decode};
 
-/// The records of a page.
+/// The number of records on a page.
 pub const PAGE: usize = 50;
 /// The first round reads about this many records.
 const FIRST_RECORDS: usize = 2_000;
@@ -45,7 +45,7 @@ pub struct Row {
 pub struct Search<'a> {
     pub call: &'a Call,
     pub client: &'a Client,
-    /// `None`: there are no producers to delay.
+    /// The rate limit of the search. `None`: there are no producers that it could delay.
     pub pace: Option<&'a Pace>,
     /// The topic's name and id.
     pub topic: (&'a str, u64),
@@ -58,7 +58,7 @@ pub struct Search<'a> {
 #[derive(Default)]
 pub struct Found {
     pub rows: Vec<Row>,
-    /// How many offsets were passed.
+    /// How many offsets were searched.
     pub seen: i64,
     pub errors: Vec<String>,
 }
@@ -68,8 +68,8 @@ pub struct Found {
 struct Window {
     partition: u32,
     offsets: Range<i64>,
-    /// The nearest row is first. There is one row more than a page can take, so that the last one says where
-    /// to continue.
+    /// The nearest row is first. There is one row more than a page can take, so that the last one gives the
+    /// offset at which to continue.
     rows: VecDeque<Row>,
     /// The largest distance of any record.
     reach: Option<i64>,
@@ -79,7 +79,7 @@ struct Window {
 }
 
 impl Search<'_> {
-    /// Searches until it has a page, or for a moment.
+    /// Searches until a page is full, no offsets are left, or the time for one step is over.
     pub async fn run(&mut self) -> Result<Found, Problem> {
         let (began, mut found) = (Instant::now(), Found::default());
         self.left.retain(|_, offsets| !offsets.is_empty());
@@ -159,7 +159,7 @@ impl Search<'_> {
         Ok(window)
     }
 
-    /// Reads a window. A broker does not say where a corrupt batch ends, so the next offsets are tried.
+    /// Reads a window. A broker does not report where a corrupt batch ends, so the next offsets are tried.
     async fn fill(&self, window: &mut Window) -> Result<(), Problem> {
         let (mut from, mut corrupt) = (window.offsets.start, Vec::new());
         while from < window.offsets.end

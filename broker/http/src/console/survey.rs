@@ -39,10 +39,10 @@ const LEAST_SLOTS: usize = 8;
 pub struct Survey {
     console: Arc<Console>,
     pub status: Result<Status, Problem>,
-    /// Empty if the user may not describe the cluster.
+    /// The figures of each node. Empty if the user may not describe the cluster.
     pub figures: Arc<Figures>,
     pub may_describe: bool,
-    /// By name and topic.
+    /// The groups and queues, by name and topic.
     pub readers: BTreeMap<(String, String), Reader>,
 }
 
@@ -83,7 +83,7 @@ pub fn add_reader(sum: &mut Reader, other: &Reader) {
 }
 
 impl Survey {
-    /// `own` is the number of this node.
+    /// Collects the state of the cluster. `own` is the number of this node.
     pub async fn take(
         console: Arc<Console>,
         status: Result<Status, Problem>,

@@ -82,7 +82,7 @@ pub struct Cell {
     pub look: Look,
     /// A word before the text of a link.
     pub tag: &'static str,
-    /// Rows are sorted by this, and else by the text.
+    /// The sort key of the cell. Without it, rows are sorted by the text.
     order: Option<f64>,
 }
 
@@ -118,7 +118,7 @@ impl Cell {
         Cell { text, ..Cell::default() }
     }
 
-    /// A time or a size in a setting, as people read it.
+    /// A time or a size in a setting, in human-readable form.
     pub fn meaning(key: &str, value: &str) -> Cell {
         let text = match value.parse::<i64>() {
             Ok(-1 | i64::MAX) if key.ends_with(".ms") || key.ends_with(".bytes") => "no limit".to_owned(),
@@ -142,7 +142,7 @@ impl Cell {
         Cell { look, ..self }
     }
 
-    /// With a bar for a share from 0 to 1.
+    /// Adds a bar that shows a fraction from 0 to 1.
     pub fn meter(self, share: f64, state: State) -> Cell {
         self.look(Look::Meter((share.min(1.0) * 100.0).ceil() as u8, state))
     }

@@ -13,7 +13,7 @@ use ringlog_reactor::cold::ColdCollect;
 use tokio::time::{Instant, timeout_at};
 
 const READ_AT_ONCE: usize = 16;
-/// Often only one batch is needed.
+/// The prefetch is small, because often only one batch is needed.
 const PREFETCH_BYTES: usize = 16 << 10;
 
 /// Why a record is not known as committed.

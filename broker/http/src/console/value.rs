@@ -1,4 +1,5 @@
-//! Keys, values and schemas for people: JSON with indentation, other text as it is, and else hexadecimal.
+//! Formats keys, values and schemas for display: JSON with indentation, other text as it is, and else
+//! hexadecimal.
 
 use ringlog_reactor::escape;
 use serde::de::IgnoredAny;
@@ -27,8 +28,8 @@ pub struct Code {
     pub is_half: bool,
 }
 
-/// One line for a table. A missing value differs from an empty one by the second result, and not by a text
-/// that a value could have too.
+/// A one-line preview for a table. The flag is false for a placeholder such as `null` or `empty`, so that it
+/// looks different from a value with the same text.
 pub fn preview(bytes: Option<&[u8]>) -> (String, bool) {
     let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else {
         return (if bytes.is_some() { "empty" } else { "null" }.to_owned(), false);
@@ -117,7 +118,8 @@ impl Code {
         Code { parts, ..self }
     }
 
-    /// Indents the beginning of valid JSON. It is not parsed, so numbers and the order of fields stay.
+    /// Indents the beginning of valid JSON. The JSON is not parsed, so numbers and the order of fields are
+    /// unchanged.
     fn add_json(&mut self, text: &str) {
         let (mut rest, mut depth) = (text.trim_start(), 0_usize);
         let new_line =

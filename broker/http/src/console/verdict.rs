@@ -24,7 +24,7 @@ const POINT_LATE: f64 = 600.0;
 const STUCK_AFTER: f64 = 60.0;
 /// A group with members and records should have its first offset after this many seconds.
 const FIRST_COMMIT_WITHIN: f64 = 300.0;
-/// Groups commit every few seconds, so a smaller lag says nothing.
+/// Groups commit every few seconds, so a smaller lag is normal.
 const KEEPS_UP_WITHIN: f64 = 15.0;
 /// A lag is steady if it changes by less than this share in a minute.
 const STEADY_SHARE: f64 = 0.01;
@@ -43,7 +43,7 @@ pub struct Finding {
 pub struct Verdict {
     pub state: State,
     pub headline: &'static str,
-    /// The worst first.
+    /// The findings, the worst first.
     pub findings: Vec<Finding>,
 }
 

@@ -25,7 +25,7 @@ pub enum Block {
 pub struct Square {
     pub link: Link,
     pub exact: String,
-    /// From 0 to 4.
+    /// The size of the partition relative to the largest one, from 0 to 4.
     pub shade: u8,
     pub state: State,
 }
@@ -42,7 +42,7 @@ pub struct Records {
     pub progress: String,
     pub percent: Option<i64>,
     pub more: Link,
-    /// The script follows `more` by itself.
+    /// The search is not complete, so the script loads `more` automatically.
     pub is_unfinished: bool,
     /// The address of the records that arrive after these.
     pub newer: String,
@@ -66,11 +66,11 @@ pub struct Page {
     pub forms: Vec<Form>,
     pub tabs: Vec<Link>,
     pub blocks: Vec<Block>,
-    /// Where the script gets new figures, if not at the address of the page.
+    /// The URL from which the script refreshes the page, if that is not the page's own URL.
     pub source: &'static str,
 }
 
-/// The source of a page whose blocks do not change. It has only the verdict.
+/// The refresh URL of a page whose blocks do not change. It returns only the verdict.
 pub const ONLY_VERDICT: &str = "/console/verdict";
 
 impl Page {

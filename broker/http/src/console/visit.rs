@@ -29,7 +29,8 @@ pub struct Visit {
     pub console: Arc<Console>,
 }
 
-/// Waits for an answer of the cluster. The client library would wait longer than a person.
+/// Waits for an answer of the cluster, with a short timeout. The timeout of the client library is too long
+/// for a web page.
 pub async fn soon<T, E: Into<Problem>>(answer: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
     let late = |_| Problem::unavailable("the cluster does not answer in time; the overview may say why");
     timeout(2 * CONSOLE_ANSWER_WITHIN, answer).await.map_err(late)?.map_err(Into::into)

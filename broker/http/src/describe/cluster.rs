@@ -6,7 +6,7 @@ use ringlog_client::{Admin, AdminError, ClusterHealth, ClusterInfo, ClusterNode}
 use ringlog_reactor::cold::ColdSort;
 use serde::Serialize;
 
-/// The state of the cluster. If its health is not known, the result says why.
+/// The state of the cluster. If its health is not known, the result has the reason.
 pub async fn status(admin: &Admin) -> Result<Status, AdminError> {
     let cluster = admin.cluster(None).await?;
     let health = admin.health().await.map_err(|error| error.to_string());
@@ -50,9 +50,9 @@ pub struct Status {
 #[derive(Default, Serialize)]
 pub struct Health {
     pub survives: Option<u32>,
-    /// What limits that number, or why it is not known.
+    /// What limits `survives`, or why it is not known.
     pub survives_because: String,
-    /// `None`: not known.
+    /// The symptoms of the nodes. `None`: not known.
     pub symptoms: Option<Vec<Symptom>>,
 }
 

@@ -34,10 +34,10 @@ pub const NO_TOPIC: &str = "no_dead_letter_topic";
 /// The header that counts how often a record was copied back.
 const COPIES: &str = "__dlq.redrives";
 
-/// If the work is interrupted, the dead letters of this much time are decided again.
+/// How often the progress is stored. After an interruption, the dead letters since then are decided again.
 pub const STORED_EVERY: Duration = Duration::from_millis(200);
 
-/// How long the next dead letter may take.
+/// How long to wait for the next dead letter.
 const READ_WITHIN: Duration = Duration::from_secs(30);
 
 /// Makes a future that is ready after this time. The command line has no runtime with timers.
@@ -73,7 +73,7 @@ pub enum Outcome {
     Done,
     /// The record was not dead any more.
     Unchanged,
-    /// The record was given up, because its topic does not have it any more. The text says why.
+    /// The record was given up, because its topic does not have it any more. The text is the reason.
     Skipped(String),
 }
 
@@ -136,7 +136,7 @@ pub struct DeadLetters<'a> {
 }
 
 impl<'a> DeadLetters<'a> {
-    /// With `all`, also the dead letters that are decided.
+    /// Opens a reader of the undecided dead letters. With `all`, it also reads the decided ones.
     pub async fn open(
         client: &'a Client,
         group: &'a str,

@@ -82,7 +82,7 @@ pub async fn is_queue(admin: &Admin, name: &str, error: &AdminError) -> Result<b
         && queue::names(admin).await?.iter().any(|queue| queue == name))
 }
 
-/// A member's name for people: its client and its address.
+/// A member's display name: its client and its address.
 pub fn reader(member: &GroupMember) -> String {
     format!("{} {}", member.client, member.host.trim_start_matches('/')).trim_end().to_owned()
 }

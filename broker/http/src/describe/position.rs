@@ -1,4 +1,4 @@
-//! Partitions and positions in them, as people type them: for `--partition`, `--from` and `--to`.
+//! Partitions and positions in them, as users type them: for `--partition`, `--from` and `--to`.
 
 use std::time::Duration;
 

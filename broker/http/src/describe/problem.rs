@@ -16,7 +16,7 @@ pub struct Problem {
     pub status: StatusCode,
     /// The code for programs. It does not change between versions.
     pub code: &'static str,
-    /// The message for people.
+    /// The human-readable message.
     pub reason: String,
 }
 

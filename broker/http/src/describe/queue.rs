@@ -13,7 +13,7 @@ pub struct Description {
     pub name: String,
     pub state: &'static str,
     pub workers: u32,
-    /// Empty if the user may not see them.
+    /// The settings of the group. Empty if the user may not see them.
     pub settings: BTreeMap<String, String>,
     pub partitions: Vec<Line>,
 }
@@ -51,7 +51,7 @@ pub async fn describe(admin: &Admin, name: &str) -> Result<Description, AdminErr
         Err(error) if has_code(&error, ErrorCode::NOT_AUTHORIZED) => Vec::new(),
         settings => settings?,
     };
-    // A worker is in each partition of its topic.
+    // Each worker joins all partitions of its topic, so the counts of the partitions are not added.
     let mut by_topic: BTreeMap<&str, u32> = BTreeMap::new();
     for one in &all {
         let workers = by_topic.entry(&one.topic).or_default();

@@ -1,4 +1,4 @@
-//! Values of topic settings, as people type them. Brokers, also older ones, get the form that Kafka's tools
+//! Values of topic settings, as users type them. Brokers, also older ones, get the form that Kafka's tools
 //! use: plain numbers of milliseconds and bytes.
 
 use ringlog_reactor::units::{parse_bytes, parse_millis};
@@ -8,7 +8,8 @@ const WORDS: [&str; 6] = ["CreateTime", "LogAppendTime", "disk", "memory", "dele
 /// Words for "no limit", which is -1.
 const FOR_EVER: [&str; 5] = ["forever", "infinite", "never", "none", "unlimited"];
 
-/// The value as a broker expects it. A value that is not understood stays as it is, and the broker names it.
+/// The value as a broker expects it. A value that is not understood stays as it is, so that the broker
+/// reports it.
 pub fn plain(key: &str, value: &str) -> String {
     let number = match key {
         "retention.ms" | "retention.bytes" if FOR_EVER.contains(&value.to_lowercase().as_str()) => {

@@ -90,7 +90,7 @@ impl PartitionLine {
             start_offset: own.map(|log| log.start_offset),
             end_offset: own.map(|log| log.high_watermark),
             size_bytes: own.map(|log| log.bytes),
-            // The logs were looked at one after the other.
+            // The logs were not read at the same moment, so the difference can be negative.
             lag: own.zip(ends.min()).map(|(own, least)| (own.end_offset - least).max(0)),
             quarantined: own.is_some_and(|log| log.is_quarantined),
             replicas: known.replicas,

@@ -34,7 +34,8 @@ struct Recent {
     until: Option<Instant>,
     by_id: BTreeMap<u32, Vec<(Caller, Found)>>,
     count: usize,
-    /// Any value that begins with a zero looks like one with an unknown id, so the end is read only once.
+    /// The registry has read `_schemas` to its end for this cache. That is done only once, because any value
+    /// that begins with a zero byte looks like a value with an unknown id.
     has_caught_up: bool,
 }
 

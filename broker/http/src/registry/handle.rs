@@ -24,10 +24,11 @@ use crate::users::User;
 
 /// The name of the thread that follows `_schemas` and answers the requests.
 pub const THREAD: &str = "registry";
-/// Parsers recurse for each level of a schema, and those of other crates have large frames.
+/// The stack size of the thread. Parsers recurse for each level of a schema, and the parsers of other crates
+/// have large stack frames.
 const STACK_BYTES: usize = 16 << 20;
 
-/// The schema registry of a node. Clones are the same one, and the default is one that is off.
+/// The schema registry of a node. Clones share one registry. The default is a registry that is off.
 #[derive(Clone, Default)]
 pub struct Registry(Option<Arc<Running>>);
 
@@ -141,7 +142,7 @@ impl Registry {
         }
     }
 
-    /// `None`: the registry is off.
+    /// The figures for the metrics. `None`: the registry is off.
     pub fn figures(&self) -> Option<Figures> {
         let running = self.0.as_ref()?;
         let requests = running.requests.lock().unwrap_or_else(PoisonError::into_inner).clone();

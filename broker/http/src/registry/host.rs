@@ -14,7 +14,7 @@ pub type Asked<'a, T> = BoxFuture<'a, Option<T>>;
 
 /// The node of a registry.
 pub trait Host: Send + Sync {
-    /// Waits until the node serves clients, and returns the user that the registry itself is.
+    /// Waits until the node serves clients, and returns the user as which the registry acts.
     fn own_user(&self) -> Asked<'_, User>;
 
     /// Whether the node enforces ACLs.

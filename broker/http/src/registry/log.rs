@@ -43,9 +43,9 @@ pub type Decide = Box<dyn Fn(&State) -> Result<Plan<Value>, Refusal> + Send + Sy
 #[derive(Default)]
 pub struct View {
     pub state: State,
-    /// `None`: no topic was read.
+    /// The id of the topic. `None`: no topic was read.
     topic_id: Option<u64>,
-    /// The offset after that part.
+    /// The offset after the last record that was applied.
     next: i64,
 }
 
@@ -57,17 +57,17 @@ pub struct Log {
     pub link: RegistryLink,
     client: OnceLock<Client>,
     view: RwLock<View>,
-    /// The view has changed, or the client is there.
+    /// Notified when the view has changed, or the client has connected.
     moved: Notify,
     /// Why the end of the topic could not be read for a core, until that works again.
     outage: RwLock<Option<String>>,
-    /// One change of this node is under way at a time, because others would only lose against it.
+    /// The lock allows one change of this node at a time, because concurrent changes would only conflict.
     producer: Mutex<Option<Producer>>,
 }
 
 /// Why records were not appended.
 enum Failure {
-    /// Another record has got the offset of one.
+    /// Another writer's record has got the expected offset.
     Overtaken,
     /// A temporary error.
     Passing(String),
@@ -125,7 +125,7 @@ impl Log {
                 tracing::warn!("the schema registry cannot read the topic {SCHEMAS_TOPIC}: {why}");
                 logged = why;
             }
-            // An attempt may read the whole topic before it fails, so that must not take all of the thread.
+            // A failed attempt may read the whole topic. The pause grows with it, so other work gets time.
             sleep(began.elapsed().clamp(FOLLOW_AGAIN_AFTER, REGISTRY_READ_WITHIN / 2)).await;
         }
     }
@@ -198,7 +198,8 @@ impl Log {
         Ok(ids)
     }
 
-    /// As [`Log::catch_up`], but only the first batches of an outage wait: each holds up its connection.
+    /// As [`Log::catch_up`], but fails at once during a known outage, because each waiting batch blocks its
+    /// connection.
     async fn catch_up_unless_down(self: &Arc<Self>) -> Result<(), String> {
         if let Some(why) = self.outage.read().unwrap_or_else(PoisonError::into_inner).clone() {
             return Err(why);
@@ -234,7 +235,7 @@ impl Log {
             return Err(Code::NOT_PERMITTED.because("this broker has --registry read-only"));
         }
         let mut producer = self.producer.lock().await;
-        // The last plan of which a record may be stored.
+        // The last plan whose records may be partly or fully stored.
         let mut begun: Option<Plan<Value>> = None;
         let mut cause = "other changes have come first".to_owned();
         while Instant::now() < deadline {
@@ -271,8 +272,8 @@ impl Log {
         Err(Code::TIMED_OUT.because(format!("the change {outcome}: {cause}; send it again")))
     }
 
-    /// Appends one record after the other: of two that are sent together, the second could follow a foreign
-    /// one.
+    /// Appends one record after the other: if two were sent together, the second could follow the record of
+    /// another writer.
     async fn append(
         &self,
         producer: &mut Option<Producer>,
@@ -342,13 +343,13 @@ fn failure(error: DeliveryError) -> Failure {
     }
 }
 
-/// Another node may create it at the same time. The next attempt then finds it.
+/// Creates `_schemas`. If another node creates it at the same time, the next attempt finds it.
 async fn create_topic(client: &Client) -> Result<TopicInfo, AdminError> {
     let topic = client.admin().create_topic(SCHEMAS_TOPIC).config("cleanup.policy", "compact");
     topic.config("max.message.bytes", MAX_BATCH_BYTES.to_string()).send().await
 }
 
-/// Refuses to write to a topic of an operator that would lose schemas, or their order.
+/// Refuses to write to an operator's topic if its settings could lose or reorder schemas.
 fn check_topic(topic: &TopicInfo) -> Result<(), Refusal> {
     let setting = |name| topic.config.iter().find(|(key, _)| key == name).map(|(_, value)| value.trim());
     let is_fit = topic.partitions.len() == 1

@@ -134,7 +134,7 @@ async fn route(call: Call, method: &str, path: &[&str]) -> Reply {
         ("PUT" | "DELETE", ["config"] | ["config", _]) => call.change_config(path.get(1).copied(), method == "PUT").await,
         ("GET", ["mode"] | ["mode", _]) => call.mode(path.get(1).copied()).await,
         ("PUT" | "DELETE", ["mode"] | ["mode", _]) => call.change_mode(path.get(1).copied(), method == "PUT").await,
-        // Newer clients try paths that older registries lack, and go on only after an error of this shape.
+        // Newer clients try paths that older registries lack, and continue only after an error of this shape.
         _ => Err(Code(404).because("the schema registry has no such path with this method; docs/registry.md lists them")),
     }
 }
@@ -188,7 +188,7 @@ impl Call {
         self.has("deleted") || self.has("deletedOnly")
     }
 
-    /// The part of a list that `offset` and `limit` choose. A negative limit is none.
+    /// The part of a list that `offset` and `limit` choose. A negative limit means no limit.
     fn page<T>(&self, items: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
         let number = |name| self.text(name).trim().parse().ok();
         items.into_iter().skip(number("offset").unwrap_or(0)).take(number("limit").unwrap_or(usize::MAX))
@@ -333,7 +333,7 @@ impl Call {
         self.visit.check(Operation::Write, Some(subject)).await?;
         let (proposal, name, subject) = (self.proposal().await?, named(Some(subject)), subject.to_owned());
         if proposal.id.is_some() {
-            // Ids belong to all subjects, and a high one leaves fewer for them.
+            // All subjects share the ids, and a high id leaves fewer for the others.
             self.visit.check(Operation::AlterConfigs, None).await?;
         }
         let proposal = Arc::new(proposal);
@@ -371,7 +371,7 @@ impl Call {
         let (permanent, action) = self.kind_of_delete();
         let name = named(Some(subject));
         let subject = subject.to_owned();
-        // A second attempt must not delete the version before the one that was the latest.
+        // Resolves `latest` once, so that a retry does not delete the previous version too.
         let latest = |state: &State| Ok(Pick::Number(state.newest(&subject, permanent)?.number));
         let pick = if pick == Pick::Latest { self.visit.current(latest).await? } else { pick };
         let decide = move |state: &State| state.delete_version(&subject, pick, permanent);

@@ -115,7 +115,8 @@ impl Visit {
         let found = self.known(ask).await;
         if let Ok(version) = &found {
             let versions = std::slice::from_ref(version);
-            // The version that refers to it may be new.
+            // The version that refers to this one may be new, so a refusal is checked again after catching
+            // up.
             if self.needs(versions).await?
                 || self.log.catch_up().await.is_ok() && self.needs(versions).await?
             {
@@ -142,8 +143,8 @@ impl Visit {
         .await
     }
 
-    /// Makes a change that was checked. `describe` gives the resource of its audit record. The change ends
-    /// also if the client leaves, because it may consist of several records.
+    /// Makes a change that was checked. `describe` gives the resource of its audit record. The change is
+    /// completed even if the client disconnects, because it may consist of several records.
     pub async fn change(
         &self,
         action: &'static str,

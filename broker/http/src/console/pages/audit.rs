@@ -18,7 +18,7 @@ use crate::console::visit::Visit;
 use crate::describe::position::Place;
 use crate::describe::problem::Problem;
 
-/// The rows of "Recent changes".
+/// The number of rows in the table "Recent changes".
 const CHANGES: usize = 5;
 
 fn time_cell(entry: &AuditEntry) -> Cell {
@@ -85,10 +85,11 @@ pub async fn newest(visit: &Visit) -> Result<Table, Problem> {
     Ok(Table { links: vec![Link::new("Search all →", topic_path(AUDIT_TOPIC))], ..table(rows.collect()) })
 }
 
-/// `None`: there is no audit topic, or the user may not read it.
+/// The table "Recent changes". `None`: there is no audit topic, or the user may not read it.
 pub async fn recent_changes(visit: &Visit) -> Option<Table> {
     visit.needs(Operation::Read, Resource::topic(AUDIT_TOPIC)).await.ok()?;
-    // The overview is loaded every two seconds. So it reads only new records, or it would fill its own chart.
+    // The overview reloads every two seconds. It reads only new records, or its own reads would dominate its
+    // traffic chart.
     let update = async {
         let mut known = visit.console.changes.lock().await;
         let mut next = known.next.clone();

@@ -9,7 +9,7 @@ use crate::describe;
 use crate::describe::problem::Problem;
 
 pub enum Found {
-    /// The address of its page.
+    /// The address of the page of the only match.
     One(String),
     Several(Box<Page>),
 }

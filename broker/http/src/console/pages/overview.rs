@@ -11,7 +11,7 @@ use crate::console::visit::{Visit, soon};
 use crate::describe::problem::Problem;
 use crate::figures::{Subject, quantile};
 
-/// The rows of the short tables.
+/// The number of rows in the short tables.
 const TOP: usize = 5;
 
 pub async fn page(visit: &Visit) -> Result<Page, Problem> {

@@ -16,7 +16,7 @@ use crate::describe::problem::Problem;
 use crate::describe::queue::{Description, Line};
 use crate::figures::Subject;
 
-/// The oldest dead letters that are listed.
+/// At most this many dead letters are listed, the oldest first.
 const MOST_DEAD_LETTERS: usize = 100;
 
 pub async fn page(visit: &Visit, queue: &Description) -> Result<Page, Problem> {

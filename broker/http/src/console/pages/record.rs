@@ -13,7 +13,7 @@ use crate::console::visit::{Visit, soon};
 use crate::describe::problem::Problem;
 use crate::read;
 
-/// Further headers are only counted.
+/// At most this many headers are shown. Further headers are only counted.
 const MOST_HEADERS: usize = 100;
 
 pub async fn page(visit: &Visit) -> Result<Page, Problem> {
@@ -80,7 +80,8 @@ fn headers(record: &ConsumedRecord) -> Code {
     code
 }
 
-/// The key, the value and the headers of a record, if a form returns exactly these bytes.
+/// The key, the value and the headers of a record, as form fields. `None` if a form would not return exactly
+/// these bytes.
 fn as_fields(record: &ConsumedRecord) -> Option<[String; 3]> {
     let text = |bytes: &[u8], may_have: &[char]| {
         let is_kept =

@@ -31,7 +31,7 @@ pub async fn find(visit: &Visit, topic: &Description) -> Result<Records, Problem
     let mut list = Records { action: topic_path(name), from, partitions, filter, ..Records::default() };
     list.table = table(name, Vec::new(), &BTreeMap::new()).or("Nothing was searched.", "");
     match search(visit, topic, &mut list).await {
-        // The form stays, with what was typed.
+        // The page shows the error, and keeps the form with the user's input.
         Err(problem) if problem.code == "invalid_request" => {
             list.errors.push(display::sentence(&problem.reason))
         }
@@ -64,7 +64,7 @@ async fn search(visit: &Visit, topic: &Description, list: &mut Records) -> Resul
     list.errors.extend(found.errors.iter().map(|error| display::sentence(error)));
 
     if search.is_backward && !ends.is_empty() {
-        // A partition that is without a leader for a moment keeps its place.
+        // A partition that is without a leader for a moment keeps its earlier offset.
         let ends = after.unwrap_or_default().into_iter().chain(ends).collect_cold();
         list.newer = link(list, &[("after", &cursor_text(id, ends))]);
     }
