@@ -45,7 +45,7 @@ pub enum CheckError {
     Folder {
         /// The data directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// A broker uses the data directory.

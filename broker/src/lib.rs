@@ -10,7 +10,7 @@ pub mod doctor;
 pub mod node;
 pub mod offline;
 
-// For the command line.
+// Exported for the command line.
 pub use node::descriptors;
 pub use ringlog_broker_admin as admin;
 #[doc(hidden)]

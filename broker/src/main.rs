@@ -26,7 +26,7 @@ fn main() -> ExitCode {
 fn abort_on_panic() {
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
-        // These threads only read copies or are clients, and their faults must not stop the records.
+        // These threads only read copies or are clients, and their panics must not stop the broker.
         let is_of_port = |name| {
             ringlog_broker::admin::THREADS.contains(&name)
                 || ringlog_broker_http::THREADS.contains(&name)

@@ -36,7 +36,7 @@ pub struct CheckArgs {
     json: bool,
 }
 
-/// Checks the folder and prints the report.
+/// Checks the data directory and prints the report.
 pub fn run(args: &CheckArgs) -> Result<(), Failure> {
     let begun = Instant::now();
     let data = match &args.config {

@@ -299,7 +299,7 @@ fn silent(timeout: Option<Duration>, ranges: Option<&Ranges>, cause: &str) -> Fa
     }
 }
 
-/// Says that `--timeout` has passed.
+/// The message that `--timeout` has passed.
 pub fn silence_of(timeout: Duration) -> String {
     match timeout {
         Duration::ZERO => "no record was there, and --timeout 0 does not wait for one".to_owned(),

@@ -19,11 +19,11 @@ use super::records::RecordOutput;
 
 /// How often offsets are committed.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
-/// How long a commit may hold up the next record. After that, the next commit has its offsets.
+/// How long a commit may hold up the next record. If it takes longer, the next commit includes its offsets.
 const COMMIT_WITHIN: Duration = Duration::from_secs(2);
 /// How long the commit at the end may take.
 const LAST_COMMIT_WITHIN: Duration = Duration::from_secs(10);
-/// What an operator does if a group has no broker.
+/// The advice for an operator if the coordinator of a group is unavailable.
 const ADVICE: &str = "`ringlog cluster status` shows which brokers are offline or full";
 
 /// Prints records until there are enough, or there is a reason to stop.
@@ -47,13 +47,13 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     let printed =
         end.map_err(Failure::from).and_then(|end| print(&mut consumer, args, end, &mut output, &stop));
     let flushed = output.flush();
-    // Also after an error, unless it was one of the output.
+    // Commits also after an error, unless writing the output has failed.
     let committed = if output.is_complete() { commit_last(&mut consumer) } else { Ok(()) };
     let closed = block_on(consumer.close()).map_err(Failure::said);
     printed.and(flushed).and(committed).and(closed)
 }
 
-/// Joins the group. While it has no broker, this waits as for a record.
+/// Joins the group. Retries after temporary errors, within the timeout for a record.
 fn join(member: &GroupBuilder, args: &ConsumeArgs, stop: &Stop) -> Result<GroupConsumer, Failure> {
     let (begun, mut has_said) = (now(), false);
     loop {
@@ -115,7 +115,7 @@ fn print(
                 end.iter_mut().for_each(|end| end.pass(&record));
                 (left, last_at) = (left - 1, now());
             }
-            // The other partitions go on.
+            // The other partitions are still read.
             Some(Ok(Err(GroupError::Consume(error)))) => say!("ringlog: {error}"),
             Some(Ok(Err(error))) => return Err(Failure::said(error)),
         }

@@ -48,8 +48,8 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// Decodes what the format prints. Fails if the registry does not answer, because the output would
-    /// silently be another one.
+    /// Decodes what the format prints. Fails if the registry does not answer, because the records would
+    /// otherwise be printed undecoded, without a warning.
     pub fn decode(&mut self, record: &ConsumedRecord, format: &Format) -> Result<ConsumedRecord, Failure> {
         let mut decoded = record.clone();
         let parts = [("key", Piece::Key, &mut decoded.key), ("value", Piece::Value, &mut decoded.value)];
@@ -98,7 +98,8 @@ impl Decoder {
         Ok(kind.and_then(|kind| Schema::parse(kind, text, &sources).map_err(|why| why.to_string())))
     }
 
-    /// Adds names and texts, each after those that it uses. Beyond the limits, the parser misses a name.
+    /// Adds the name and the text of each referenced schema, after the schemas that it uses. References
+    /// beyond the limits are left out, so the parser reports a missing name.
     fn fetch_references(
         &self,
         of: &Value,

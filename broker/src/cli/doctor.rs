@@ -1,4 +1,4 @@
-//! `ringlog doctor`: checks whether this machine can run a broker, and measures a synced write.
+//! `ringlog doctor`: checks whether this machine can run a broker, and measures an fsync.
 
 use std::path::PathBuf;
 

@@ -17,9 +17,9 @@ const CENTURY_MS: i64 = 36_525 * 86_400_000;
 pub enum DueTime {
     /// In Unix milliseconds.
     At(i64),
-    /// So long after each record is sent.
+    /// This long after each record is sent.
     After(Duration),
-    /// As the header of each record says.
+    /// At the time in the header of each record.
     InHeader,
 }
 

@@ -125,7 +125,7 @@ impl Format {
         }
     }
 
-    /// The text of one record for a terminal, which the producer of the record must not command.
+    /// The text of one record for a terminal, escaped so that a producer cannot send it control sequences.
     pub fn escaped(&self, record: &ConsumedRecord, null: &str) -> io::Result<String> {
         let mut bytes = Vec::new();
         self.write(&mut bytes, record, null)?;

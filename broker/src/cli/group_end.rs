@@ -11,7 +11,7 @@ use ringlog_reactor::cold::ColdCollect;
 
 use super::consume::{ConsumeArgs, patience};
 
-/// How long a look at the group and the log may hold up the next record.
+/// How long a check of the group and the log may hold up the next record.
 const LOOK_WITHIN: Duration = Duration::from_secs(2);
 
 /// The offsets that a group has still to read.
@@ -22,12 +22,12 @@ pub struct GroupEnd<'a> {
     open: BTreeMap<u32, Range<i64>>,
     /// The offsets of the group at the start.
     committed: BTreeMap<(String, u32), i64>,
-    /// Whether this member has read one of them since the last look.
+    /// Whether this member has read a record of an unfinished partition since the last check.
     has_advanced: bool,
 }
 
 impl<'a> GroupEnd<'a> {
-    /// Looks up where the group goes on in each partition, and where the partition ends now.
+    /// Looks up where the group continues in each partition, and where the partition ends now.
     pub async fn fetch(
         client: &'a Client,
         args: &'a ConsumeArgs,
@@ -80,7 +80,7 @@ impl<'a> GroupEnd<'a> {
         (!self.is_reached()).then_some(())
     }
 
-    /// Passes offsets that a group is never given: markers, and records that were aborted or compacted.
+    /// Skips offsets that a group never receives: markers, and records that were aborted or compacted.
     async fn pass_gaps(&mut self) -> Option<()> {
         let mut unknown: BTreeSet<u32> = self.open.keys().copied().collect_cold();
         let starts = self.open.iter().map(|(partition, range)| (*partition, range.start));

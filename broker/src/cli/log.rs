@@ -81,7 +81,7 @@ fn with_todays_modules(filter: &str) -> String {
     directives.join(",")
 }
 
-/// Repeats each directive for the modules that have left its target, such as a crate that was split.
+/// Repeats each directive for the modules that were moved out of its target, such as a crate that was split.
 fn for_moved_parts(filter: &str) -> Vec<String> {
     let mut added = Vec::new();
     for directive in filter.split(',') {

@@ -1,4 +1,4 @@
-//! Explains what readers miss when brokers are away.
+//! Explains what readers miss when brokers are unavailable.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use ringlog_client::{
 /// How long the brokers may take to explain something.
 const EXPLAINED_WITHIN: Duration = Duration::from_secs(1);
 
-/// Says why no records come from a topic, if one of its partitions has no leader.
+/// Explains why no records come from a topic, if one of its partitions has no leader.
 pub fn leader_of(admin: &Admin, topic: &str) -> Option<String> {
     let ask = async {
         let cluster = admin.cluster(Some(topic)).await.ok()?;
@@ -21,7 +21,7 @@ pub fn leader_of(admin: &Admin, topic: &str) -> Option<String> {
     block_on_timeout(EXPLAINED_WITHIN, ask).flatten()
 }
 
-/// Says that a reader which has not reached the end of a topic may wait for the object store.
+/// The hint that a reader which has not reached the end of a topic may wait for the object store.
 pub fn old_records_of(admin: &Admin, topic: &str) -> Option<String> {
     let status = block_on_timeout(EXPLAINED_WITHIN, admin.remote_status())?.ok()?;
     status.topics.iter().find(|one| one.name == topic && one.remote_only > 0)?;
@@ -31,8 +31,9 @@ pub fn old_records_of(admin: &Admin, topic: &str) -> Option<String> {
     )
 }
 
-/// Fails if other brokers may have newer records. A broker that hears no majority does not know that. If
-/// another one hears it, the client has found the newest leader. Otherwise all others must have ended.
+/// Fails if other brokers may have newer records. That is possible only if the connected broker reaches no
+/// majority. Then either another broker must reach a majority, so that the client has found the newest
+/// leader, or all other brokers must lead nothing.
 pub fn newer_records(admin: &Admin) -> Result<(), Failure> {
     let cluster = block_on(admin.cluster(None))?;
     if cluster.controller > 0 {
@@ -52,7 +53,7 @@ pub fn newer_records(admin: &Admin) -> Result<(), Failure> {
     )))
 }
 
-/// The state that a node reports when another node does not hear it.
+/// The state of a node that the connected broker does not reach, found by asking that node directly.
 enum State {
     HearsMajority,
     LeadsNothing,

@@ -166,8 +166,8 @@ fn without_tip_for_value(mut error: clap::Error) -> clap::Error {
 fn show(error: &clap::Error) -> Result<ExitCode, Failure> {
     let text = error.render();
     if error.use_stderr() {
-        // The error quotes arguments and variables, whose escape sequences would pass together with its
-        // colours.
+        // The error quotes arguments and variables. With colours on, their escape sequences would reach the
+        // terminal too.
         let mut typed = env::args_os().chain(
             env::vars_os()
                 .filter(|(name, _)| name.as_encoded_bytes().starts_with(b"RINGLOG_"))

@@ -17,7 +17,8 @@ pub fn delete_topic(data: &Path, name: &str) -> Result<(), Failure> {
     offline::delete_topic(data, name).map_err(Failure::said)
 }
 
-/// Shows what the folder has of its cluster. Makes it a cluster of its own only if the loss is accepted.
+/// Shows what the data directory has stored about its cluster. Makes the directory a cluster of its own only
+/// if the loss is accepted.
 pub fn recover(data: &Path, accepts_loss: bool) -> Result<(), Failure> {
     let remains = recover::recover(data, accepts_loss).map_err(Failure::said)?;
     let Remains { node, others, .. } = &remains;
@@ -78,7 +79,7 @@ fn list<'a>(what: &str, partitions: impl Iterator<Item = &'a RemainingPartition>
     }
 }
 
-/// A time span for people.
+/// A time span in human-readable form.
 fn age(ms: i64) -> String {
     match ms / 1_000 {
         seconds @ ..120 => format!("{} s", seconds.max(0)),

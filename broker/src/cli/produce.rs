@@ -295,7 +295,7 @@ fn records_of<'a>(
 }
 
 fn open_input(args: &ProduceArgs) -> Result<(Box<dyn Read + Send>, Option<u64>), Failure> {
-    // Earlier versions have read a file with the name `-`.
+    // `-` means standard input, unless a file has that name: earlier versions read such a file.
     let is_file = |path: &&PathBuf| path.as_os_str() != "-" || path.exists();
     let Some(path) = args.file.as_ref().or(args.resume.as_ref()).filter(is_file) else {
         let input = Stdin::open().map_err(Failure::cannot("read standard input"))?;
@@ -642,7 +642,7 @@ fn print_outcome(output: &mut Output, outcome: &Result<Acked, Refusal>) -> Resul
     })
 }
 
-/// Warns once of a timestamp that is a likely time in another unit. Retention goes by timestamps.
+/// Warns once of a timestamp that is probably in another unit, because retention uses timestamps.
 fn warn_of_unit(timestamp: i64) {
     static WARNED: Once = Once::new();
     let unit = match timestamp / (LEAST_MILLIS / 1_000) {

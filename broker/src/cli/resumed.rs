@@ -1,4 +1,4 @@
-//! Imports with a name: `produce --name NAME --resume FILE` goes on where earlier runs have stopped.
+//! Imports with a name: `produce --name NAME --resume FILE` continues where earlier runs have stopped.
 //!
 //! Invariant: before anything is sent, the file has all records that are in the log under this name, and the
 //! last batch of each partition is equal. Otherwise it is another file. A pipe is not checked, and a batch
@@ -13,10 +13,10 @@ use ringlog_client::{Producer, Record, block_on};
 use ringlog_reactor::say;
 use ringlog_reactor::units::grouped;
 
-/// What earlier runs with the same name have written. Each record of the input has a fixed partition, so a
-/// partition has the first ones of its records.
+/// What earlier runs with the same name have written. Each record of the input has a fixed partition, so each
+/// partition has a prefix of its records.
 pub struct Written {
-    /// How many records of each partition are still to be passed over. Empty without a name.
+    /// How many records of each partition are still to be skipped. Empty without a name.
     left: Vec<u32>,
     /// How many records were read.
     seen: u64,
@@ -40,7 +40,7 @@ impl Written {
         self.left.iter().map(|count| u64::from(*count)).sum()
     }
 
-    /// Says whether the next record of the input is in the log.
+    /// Returns whether the next record of the input is in the log.
     pub fn pass(&mut self, record: Record, producer: &Producer) -> Passed {
         if self.left.is_empty() {
             return Passed::New(record);

@@ -126,7 +126,7 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The summary in the order of commit ee1e531, which scripts may parse.
+/// The start summary with Kafka's address as its second part. Scripts may parse this order (commit ee1e531).
 fn with_kafka_second(summary: &StartSummary) -> String {
     let kafka = summary.kafka_addresses.first().map(|address| format!(", for Kafka on {address}"));
     let without = StartSummary { kafka_addresses: Vec::new(), ..summary.clone() };

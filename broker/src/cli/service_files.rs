@@ -9,7 +9,8 @@ use ringlog_reactor::say;
 /// The configuration file of the service.
 const CONFIG: &str = "/etc/ringlog/ringlog.toml";
 
-/// Says how `command` reaches the data of the service, if there is one and `data` is the default.
+/// Prints how to run `command` on the data of the service, if the service is installed and `data` is the
+/// default.
 pub fn mention(command: &str, data: &Path) {
     if data == Path::new(DEFAULT_DATA_DIR) && Path::new(CONFIG).exists() {
         say!(

@@ -12,11 +12,11 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 const EVERY: Duration = Duration::from_secs(1);
 /// The additional time that each report asks for.
 const MORE_TIME: Duration = Duration::from_secs(30);
-/// A stop asks for no more than this, so that systemd ends one that hangs. The next start recovers its
-/// journals.
+/// A stop asks for at most this much time, so that systemd kills a broker that hangs. The next start recovers
+/// the journals.
 const STOPPED_WITHIN: Duration = Duration::from_secs(300);
 
-/// Reports the progress of the start and of the stop, and asks for more time while they go on. A recovery may
+/// Reports the progress of the start and of the stop, and asks for more time while they last. A recovery may
 /// take longer than the start limit, and a new cluster waits for its other nodes.
 pub fn ask_for_time(stage: &Stage) {
     if env::var_os(SOCKET).is_none() {
@@ -52,7 +52,7 @@ fn report_of(phase: Phase, status: &str, lasts: Duration) -> String {
     }
 }
 
-/// The broker accepts clients.
+/// Reports that the broker accepts clients.
 pub fn ready() {
     send("READY=1\nSTATUS=serving");
 }

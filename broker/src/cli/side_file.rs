@@ -139,7 +139,7 @@ fn side_files(data: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(entries.iter().filter(is_wanted).map(fs::DirEntry::path).collect())
 }
 
-/// Returns false if a header cannot be read.
+/// Lists the side files. Returns false if a header cannot be read.
 fn list(data: &Path, as_json: bool, output: &mut Output) -> Result<bool, Failure> {
     let paths = side_files(data)?;
     let mut files: Vec<(&PathBuf, SideFileHeader)> = Vec::new();
@@ -188,7 +188,7 @@ fn list(data: &Path, as_json: bool, output: &mut Output) -> Result<bool, Failure
     Ok(files.len() == paths.len())
 }
 
-/// Returns false if a part of the file cannot be read.
+/// Prints the records of a side file. Returns false if a part of the file cannot be read.
 fn print(args: &PrintArgs, output: &mut RecordOutput) -> Result<bool, Failure> {
     args.format.warn_if_constant();
     let (mut reader, file) = (open(&args.file)?, args.file.display());
@@ -237,13 +237,13 @@ fn markers(path: &Path) -> Result<BTreeMap<(i64, i64), bool>, Failure> {
     Ok(markers)
 }
 
-/// The next marker of its producer decides about a batch of a transaction.
+/// Whether a batch is committed. For a transactional batch, the next marker of its producer decides.
 fn is_committed(markers: &BTreeMap<(i64, i64), bool>, header: &BatchHeader) -> bool {
     let mut later = markers.range((header.producer_id, header.base_offset)..=(header.producer_id, i64::MAX));
     !header.is_transactional() || later.next().is_some_and(|(_, is_commit)| *is_commit)
 }
 
-/// The inner error says why the records of the batch cannot be read.
+/// Prints a batch. The inner error is the reason why its records cannot be read.
 fn print_batch(
     args: &PrintArgs,
     (topic, partition): (&Arc<str>, u32),

@@ -1,5 +1,5 @@
-//! Warns of text that `produce` stores with more than its writer has meant: byte order marks, UTF-16, and
-//! carriage returns. The bytes stay, because a line may be any bytes.
+//! Warns of bytes that `produce` stores although the user probably did not mean them: byte order marks,
+//! UTF-16, and carriage returns. The bytes are not removed, because a line may contain any bytes.
 
 /// Examines the lines of an input until it has warned once.
 pub struct TextForms {

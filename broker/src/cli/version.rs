@@ -9,7 +9,7 @@ pub const IS_QUICK_BUILD: bool = cfg!(debug_assertions);
 /// How to get the build for production.
 pub const INSTALL: &str = "cargo install --locked --path broker";
 
-/// The version, the commit, and the newest level of a cluster that this binary knows. The variable
+/// The version, the commit, and the newest feature level that this binary knows. The variable
 /// `RINGLOG_COMMIT` of the build names the commit. No date: the same source always gives the same binary.
 pub fn text() -> &'static str {
     static TEXT: LazyLock<String> = LazyLock::new(|| {

@@ -10,11 +10,13 @@ use ringlog_storage::limits::DEFAULT_JOURNAL_FILES;
 use super::line::{Line, Status};
 use crate::node::descriptors::{self, Share};
 
-/// The ring of a core. Since Linux 6.14, those of all processes of a user count towards one limit.
+/// The locked memory for the ring of a core. Since Linux 6.14, the rings of all processes of a user count
+/// towards one limit.
 const RING_BYTES: u64 = 104 << 10;
-/// For the clients on the same machine.
+/// The number of rings that are reserved for clients on the same machine.
 const OTHER_RINGS: u64 = 16;
-/// For connections, segments and journals. With a lower limit, a busy broker often closes and reopens files.
+/// Enough open files for connections, segments and journals. With a lower limit, a busy broker often closes
+/// and reopens files.
 const ENOUGH_FILES: u64 = 4_096;
 
 /// What a broker without io_uring loses. docs/performance.md has the measurement.
@@ -30,7 +32,7 @@ pub fn lines(io: Backend, shards: Option<usize>) -> Vec<Line> {
     [of_backend, vec![open_files(shards), cpus(), memory(), pages()]].concat()
 }
 
-/// Each reason against io_uring has this way out.
+/// Adds `--io epoll` to the advice of a failed `io_uring` check.
 fn or_epoll(mut line: Line) -> Line {
     if let Some(advice) = line.advice.as_mut().filter(|_| line.status == Status::Fail) {
         advice.push_str("; or run slower with --io epoll");
@@ -121,7 +123,7 @@ fn locked_memory() -> Line {
     limit_line(
         WHAT,
         probe::locked_memory(),
-        // A broker raises its soft limit.
+        // Only the hard limit counts, because a broker raises its soft limit.
         |limit| limit.hard >= rings * RING_BYTES,
         |value| format!("{} KiB", value >> 10),
         "if rings cannot be set up: ulimit -l unlimited, or LimitMEMLOCK=infinity for systemd",

@@ -1,5 +1,5 @@
-//! Checks whether this machine and this folder can run a broker. Each line says ok, warning or fail, and what
-//! to do.
+//! Checks whether this machine and this data directory can run a broker. Each line says ok, warning or fail,
+//! and what to do.
 //!
 //! `ringlog doctor` prints all lines. `ringlog serve` makes the checks that can fail, and refuses to start
 //! with the same messages. Only a problem that prevents a broker from running is a fail; other problems are

@@ -11,7 +11,8 @@ use ringlog_reactor::CoreConfig;
 
 use super::line::Line;
 
-/// The lines about the ports. Only a new folder is refused: one with data must start as it did before.
+/// The lines about the ports. An open port is a failure only for a new data directory: one with data must
+/// still start.
 pub fn lines(config: &NodeConfig) -> Vec<Line> {
     let (security, data_dir) = (&config.broker.security, &config.broker.data_dir);
     let mut files = [&NODE_FILE, &QUORUM_FILE].into_iter().flat_map(|file| file.paths(data_dir));
@@ -94,7 +95,7 @@ fn is_loopback(address: &NodeAddress) -> bool {
     address.ip().map_or(address.host().eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
 }
 
-/// Earlier versions have created folders that all users of the machine can read.
+/// Warns if all users of the machine can read the data directory. Earlier versions created it with that mode.
 pub fn folder_line(data_dir: &Path) -> Option<Line> {
     let mode = std::fs::metadata(data_dir).ok()?.permissions().mode();
     let has_open_files =
@@ -128,7 +129,7 @@ pub fn file_lines(config: &NodeConfig) -> Vec<Line> {
                 .collect()
         }
         Ok(Err(error)) => vec![Line::fail(WHAT, error, "see docs/security.md")],
-        // The line about io_uring says why.
+        // The line about `io_uring` reports the cause.
         Err(_) => Vec::new(),
     }
 }

@@ -1,5 +1,5 @@
-//! Measures the lowest cost of an acknowledgement: one 4 KiB write at a time, each synced, into a file filled
-//! with zeros. The journal makes the same system calls.
+//! Measures the lowest cost of an acknowledgement: one 4 KiB write at a time, each with an fsync, into a file
+//! filled with zeros. The journal makes the same system calls.
 
 use std::io;
 use std::path::{Path, PathBuf};

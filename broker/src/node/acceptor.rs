@@ -36,12 +36,12 @@ pub(super) struct Acceptor {
 
     /// The security state of shard 0.
     security: Rc<Security>,
-    /// Gets the next client whose protocol chooses no core.
+    /// The core for the next client whose protocol does not choose a core.
     next_core: Cell<u32>,
 }
 
 impl Acceptor {
-    /// For as many clients as there are descriptors.
+    /// Creates an acceptor whose limits for clients follow from the share of descriptors.
     pub fn new(node: u32, cores: &Cores, share: Share, security: &Rc<Security>) -> Rc<Acceptor> {
         let connections = Arc::clone(cores.connections());
         connections.allow(share.connections);
@@ -78,8 +78,8 @@ impl Acceptor {
         }
     }
 
-    /// The protocol may have no error for a client that is refused. It tries again when its connection is
-    /// closed.
+    /// The protocol may have no error for a client that is refused. The client tries again when its
+    /// connection is closed.
     async fn introduce_other(&self, row: &'static Row, caller: Caller, mut stream: Stream) {
         let (security, cores) = (&*self.security, &self.cores);
         let next = self.next_core.replace((self.next_core.get() + 1) % cores.count());
@@ -131,11 +131,11 @@ impl Acceptor {
         }
     }
 
-    /// Counts a client before it moves to its core, because it has a descriptor on its way too.
+    /// Counts a client before it moves to its core, because it already uses a descriptor during the move.
     fn count_client(&self, caller: &Caller, has_inner_client: bool) -> Result<(), String> {
         let (connections, cores) = (self.cores.connections(), self.cores.count() as usize);
         let most = connections.most();
-        // Such clients leave room for the inner clients that serve them, from each core to each core.
+        // Clients of gateways leave connections free for the inner clients, from each core to each core.
         let kept = if has_inner_client { (INNER_CONNECTIONS_KEPT * cores * cores).min(most / 4) } else { 0 };
         if connections.unused() > kept && connections.add() {
             return Ok(());

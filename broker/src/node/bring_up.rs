@@ -1,4 +1,4 @@
-//! One try to recover the data directory: the metadata files, all shards, and the change to the new
+//! One attempt to recover the data directory: the metadata files, all shards, and the change to the new
 //! generation.
 
 use std::path::Path;
@@ -24,7 +24,7 @@ use super::errors::StartError;
 use super::folder::{end_accepted_loss, find_folders};
 use super::membership::{Member, make_metadata_log};
 
-/// Why a try has failed.
+/// Why an attempt to recover has failed.
 pub(super) struct NotUp {
     pub(super) error: StartError,
     /// Another [`Way`] may succeed.
@@ -133,7 +133,7 @@ async fn prepare_folders(way: Way, data_dir: &Path, live: u64, next: u64) -> Res
     abandon_generations(data_dir, live + 1).await?;
     match way {
         Way::InOldJournals => Ok(()),
-        // The next way needs the reserve for the metadata files.
+        // The reserve is kept: if this attempt fails, the next `Way` needs it for the metadata files.
         Way::InFreeSpace => make_generation(data_dir, next).await,
         _ => prepare_generation(data_dir, next).await,
     }

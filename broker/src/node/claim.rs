@@ -21,7 +21,7 @@ const HEARTBEAT: u64 = DIRECT_ALIGN as u64;
 /// A number that was never written, and the heartbeat after a stop.
 const NONE: u64 = 0;
 
-/// Whether other machines may have mounted this data directory. It need not exist yet.
+/// Whether other machines may have mounted this data directory. The directory need not exist yet.
 pub(super) fn is_shared(data_dir: &Path) -> bool {
     let found = Path::new(".").join(data_dir).ancestors().find_map(|path| probe::file_system(path).ok());
     matches!(found.as_deref(), Some("nfs" | "fuse"))
@@ -31,7 +31,7 @@ pub(super) fn is_shared(data_dir: &Path) -> bool {
 pub(super) struct Claim {
     path: PathBuf,
     id: u64,
-    /// The id of the start before. It stays in the file while a full disk refuses the new one.
+    /// The id of the previous start. It stays in the file while a full disk refuses the new one.
     earlier_id: u64,
 }
 

@@ -132,7 +132,7 @@ pub async fn run(
         let (store, cores) = (core.shard.store().clone(), core.shard.cores().clone());
         spawn(replication::run(replicas.clone(), store, cores))
     }));
-    // Readers wait for the end of transactions whose producers do not come back.
+    // Starts the coordinators now, or readers would wait for transactions whose producers never return.
     let coordinators = spawn(async move { transactions.start_all().await });
     let _queues = spawn(async move { queues.follow().await });
     let _mirrors = spawn(async move { mirrors.follow().await });

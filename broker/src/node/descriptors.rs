@@ -9,13 +9,13 @@
 use ringlog_broker_base::limits::{MAX_CONNECTIONS, MAX_HANDSHAKES, connections_for};
 use ringlog_storage::limits::MIN_OPEN_FILES;
 
-/// The standard streams, the lock, the listening socket, and the ring, event and signals of the thread that
-/// waits for signals.
+/// The descriptors of the process: the standard streams, the lock, the listening socket, and the ring, event
+/// and signals of the thread that waits for signals.
 const PROCESS: usize = 8;
 /// For each shard, a ring and an event, and one more, which covers the further ports.
 const SHARD: usize = 3;
-/// The metadata files, folders that belong to no shard, and descriptors that were inherited or that libraries
-/// open.
+/// Descriptors for the metadata files, folders that belong to no shard, and descriptors that were inherited
+/// or that libraries open.
 const SPARE: usize = 16;
 /// The minimum for clients: see [`Share::of`].
 const MIN_CLIENTS: usize = 24;
@@ -24,11 +24,11 @@ const MIN_HANDSHAKES: usize = 4;
 /// How many descriptors each part may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// Clients after their handshake.
+    /// The descriptors for clients after their handshake.
     pub connections: usize,
-    /// Clients during their handshake.
+    /// The descriptors for clients during their handshake.
     pub handshakes: usize,
-    /// The storage of one shard, without its journal files.
+    /// The descriptors for the storage of one shard, without its journal files.
     pub storage: usize,
 }
 

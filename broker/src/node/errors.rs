@@ -21,9 +21,9 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error("cannot use the data folder {}: {source}; choose a folder that this user may write with --data", path.display())]
     DataDir {
-        /// The folder.
+        /// The data directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// The disk for a new data directory is missing.
@@ -31,7 +31,7 @@ pub enum StartError {
         "the data folder {} is new, and nothing is mounted at {}, which /etc/fstab names: mount that disk, or choose another folder with --data", path.display(), mount_point.display()
     )]
     NotMounted {
-        /// The folder.
+        /// The data directory.
         path: PathBuf,
         /// Where the disk should be mounted.
         mount_point: PathBuf,
@@ -39,15 +39,15 @@ pub enum StartError {
     /// Another broker uses the data directory.
     #[error("the data folder {} is in use by another broker; stop it, or use another folder with --data", path.display())]
     InUse {
-        /// The folder.
+        /// The data directory.
         path: PathBuf,
     },
     /// The metadata cannot be used.
     #[error("data folder {}: {source}", path.display())]
     Metadata {
-        /// The folder.
+        /// The data directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: MetadataError,
     },
     /// The address cannot be used.
@@ -55,7 +55,7 @@ pub enum StartError {
     Listen {
         /// The address.
         address: SocketAddr,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// The address for Kafka's clients cannot be used.
@@ -65,7 +65,7 @@ pub enum StartError {
     ListenForKafka {
         /// The address.
         address: SocketAddr,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// The address for the clients of a further protocol cannot be used.
@@ -75,7 +75,7 @@ pub enum StartError {
     ListenForClients {
         /// The protocol and the address.
         port: Port,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// The address of a listener with a name cannot be used.
@@ -83,20 +83,20 @@ pub enum StartError {
         "cannot listen on {address} for {listener}: {source}; give it another address with listen=HOST:PORT"
     )]
     ListenByName {
-        /// The listener, for people.
+        /// The listener, as messages name it.
         listener: String,
         /// The address.
         address: SocketAddr,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// A signal ended the start, before the other nodes of the cluster were there.
+    /// A signal ended the start, before the other nodes of the cluster were reachable.
     #[error("stopped before the other nodes of the cluster were there")]
     Interrupted,
     /// The node cannot belong to the cluster.
     #[error("{why}")]
     Cluster {
-        /// Why, and what to do.
+        /// The cause, and what to do.
         why: String,
     },
     /// The address for other nodes cannot be used.
@@ -104,7 +104,7 @@ pub enum StartError {
     ListenForNodes {
         /// The address.
         address: SocketAddr,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// A core cannot be started.
@@ -113,7 +113,7 @@ pub enum StartError {
     /// Recovery failed.
     #[error("cannot recover the data folder {}: {why}", path.display())]
     Recovery {
-        /// The folder.
+        /// The data directory.
         path: PathBuf,
         /// The shard and the reason.
         why: String,
@@ -130,8 +130,8 @@ pub enum StopError {
     /// Another broker uses the data directory now.
     #[error("another broker has taken over the data folder {}; run only one broker on a folder", .0.display())]
     TakenOver(PathBuf),
-    /// The data directory of a node in a cluster was removed or moved away. It is back, or the other nodes
-    /// have everything, so the node may start again with the same settings.
+    /// The data directory of a node in a cluster was removed or moved away. The directory is back, or the
+    /// other nodes have everything, so the node may start again with the same settings.
     #[error("the data directory {} was removed or moved away; start the broker again", .0.display())]
     DirectoryGone(PathBuf),
 }

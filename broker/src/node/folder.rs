@@ -43,10 +43,11 @@ async fn make_durable_folder(path: &Path) -> std::io::Result<()> {
     for (index, above) in path.ancestors().skip(1).enumerate() {
         let above = if above.as_os_str().is_empty() { Path::new(".") } else { above };
         match fs::sync_dir(above).await {
-            // This parent existed before and may not be read.
+            // This parent existed before, and the broker has no permission to read it.
             Err(error) if error.kind() == ErrorKind::PermissionDenied && index >= made.len() => {}
             Err(error) => {
-                // A later sync would not save this entry. Only a new folder gets a new entry.
+                // A retry of the fsync would not save this directory entry. Only a new folder gets a new
+                // entry.
                 fs::unmake(&made).await;
                 return Err(error);
             }
@@ -56,8 +57,8 @@ async fn make_durable_folder(path: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Checks that the folders of the journals and of all topics are there. One that is missing may be on a disk
-/// that is not mounted.
+/// Checks that the folders of the journals and of all topics exist. A missing folder may be on a disk that is
+/// not mounted.
 pub(crate) async fn find_folders(
     data_dir: &Path,
     previous: Option<PreviousGeneration>,

@@ -20,12 +20,12 @@ const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// The handshakes of some ports.
 pub struct Handshakes {
     running: Rc<RefCell<ByMachine<Option<Task<()>>>>>,
-    /// How many there may be now.
+    /// Returns how many handshakes may run now.
     most: Box<dyn Fn() -> usize>,
 }
 
 impl Handshakes {
-    /// At most as many at a time as `most` returns.
+    /// Allows at most as many handshakes at a time as `most` returns.
     pub fn new(most: impl Fn() -> usize + 'static) -> Handshakes {
         Handshakes { running: Rc::default(), most: Box::new(most) }
     }
@@ -62,7 +62,7 @@ impl Handshakes {
                     complained = false;
                     self.begin(socket.peer_addr().ip(), handshake(socket.into())).await;
                 }
-                // The listener skips connections that failed themselves. Other errors last: descriptors or
+                // The listener skips connections that failed themselves. Other errors persist: descriptors or
                 // memory are exhausted, or a firewall rule forbids it.
                 Err(error) => {
                     if !complained {

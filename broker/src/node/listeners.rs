@@ -36,7 +36,7 @@ pub(super) async fn open(config: &NodeConfig, shards: usize) -> Result<Vec<OpenP
             Some(port) if port.is_optional => tracing::warn!(
                 "no port for clients of {}: {address} is not free ({}); choose one with --{} HOST:PORT",
                 port.protocol.title,
-                // The kind says "address in use". Scripts that wait for "ready" would find it in "already".
+                // Only the kind is logged: scripts that wait for "ready" would match "already in use".
                 source.kind(),
                 port.protocol.flag
             ),
@@ -46,7 +46,7 @@ pub(super) async fn open(config: &NodeConfig, shards: usize) -> Result<Vec<OpenP
             Some(port) => return Err(StartError::ListenForClients { port, source }),
         }
     }
-    // The line that says `ready` has the others.
+    // The `ready` line of the log names the other ports.
     let is_further = |port: &&OpenPort| {
         port.listener.name.is_some() || ![NATIVE, KAFKA.name].contains(&port.listener.protocol)
     };

@@ -13,12 +13,12 @@ use ringlog_broker_control::quorum::Quorum;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::{fs, sleep, timeout};
 
-/// Waits until the directory has gone, and a start is safe: it is back, or the node can get everything from
-/// the others.
+/// Waits until the data directory is missing, and then until a restart is safe: the directory is back, or the
+/// node can get everything from the other nodes.
 pub(super) async fn needs_start(home: &Shard, quorum: &Quorum, data_dir: &Path) {
     let (mut size, mut gone) = (size_of_disk(data_dir), pin!(home.store().directory_gone()));
     while timeout(DISK_MEASURED_EVERY, &mut gone).await.is_err() {
-        // An operator may add space.
+        // The size is measured again, because an operator may add space.
         let measured = size_of_disk(data_dir);
         if home.store().has_directory().await {
             size = measured;

@@ -43,7 +43,7 @@ pub(super) struct Member {
     founding: Founding,
     founder: Rc<Founder>,
     security: Rc<Security>,
-    /// For the other nodes.
+    /// The port for the other nodes.
     listener: Rc<Listener>,
     /// The address for other nodes, as it was typed.
     own_address: NodeAddress,
@@ -152,8 +152,8 @@ async fn reachable(cluster: &ClusterConfig, address: &NodeAddress) -> Option<Soc
     found.ok().filter(|found| address.ip().is_some() || !found.ip().is_loopback() || !has_others)
 }
 
-/// `ringlog cluster recover` has made the folder a cluster of its own, because the others were lost. If one
-/// of them runs, there would be two clusters with the same topics.
+/// `ringlog cluster recover` has made the data directory a cluster of its own, because the other nodes were
+/// lost. If one of them runs, there would be two clusters with the same topics.
 async fn refuse_if_others_run(
     cluster: &ClusterConfig,
     file: &QuorumFile,
@@ -179,8 +179,9 @@ async fn refuse_if_others_run(
     }
 }
 
-/// The file `quorum` of a node that has none. A node that was alone begins a cluster with its topics. Only
-/// the first node may do that, and only if the others belong to no cluster yet. Otherwise there could be two.
+/// Makes the file `quorum` for a node that has none. A node that was alone begins a cluster with its topics.
+/// Only the first node may do that, and only if the others belong to no cluster yet. Otherwise there could be
+/// two clusters.
 async fn enter_cluster(
     cluster: &ClusterConfig,
     data_dir: &Path,
@@ -300,7 +301,7 @@ impl Member {
         Ok(accepting)
     }
 
-    /// Makes the metadata of a new node, or of one that was alone, that of a node in a cluster.
+    /// Turns the metadata of a new or standalone node into the metadata of a node in a cluster.
     pub(super) fn complete(&self, metadata: &mut Metadata) {
         let Metadata { node, cluster } = metadata;
         if node.revision == 0 {

@@ -1,8 +1,9 @@
 //! A node: its data directory, its cores, and the order in which they start and stop.
 //!
-//! The start: lock the folder → bind the port → create the folder of the new generation → recover every shard
-//! from the previous generation → make the new generation durable → activate the shards → remove the previous
-//! generation → accept clients. After a crash at any step, the next start recovers the same records.
+//! The start: lock the data directory → bind the port → create the folder of the new generation → recover
+//! every shard from the previous generation → make the new generation durable → activate the shards → remove
+//! the previous generation → accept clients. After a crash at any step, the next start recovers the same
+//! records.
 
 pub mod descriptors;
 
@@ -35,11 +36,11 @@ use ringlog_reactor::{mailbox, probe, signal};
 
 pub use errors::{NodeError, StartError, StopError};
 pub(crate) use folder::{LOCK_NAME, find_folders};
-// For the command line.
+// Exported for the command line.
 #[doc(hidden)]
 pub use ringlog_broker_base::net::refusal::{RECOVERS_ALONE, RECOVERS_IN_CLUSTER};
 pub use summary::StartSummary;
-// For the tests of whole nodes.
+// Exported for the tests of whole nodes.
 #[doc(hidden)]
 pub use {resumed::begin_generation, start::run};
 
@@ -52,7 +53,7 @@ use start::core_config;
 pub struct Node {
     summary: StartSummary,
     /// The node may end without a signal: it belongs to a cluster, or other machines may have mounted its
-    /// folder.
+    /// data directory.
     may_end: bool,
     stop: mailbox::Sender<()>,
     thread: JoinHandle<Result<(), NodeError>>,
@@ -101,7 +102,7 @@ impl Node {
                 let stopped = async move { stopped.recv().await.unwrap_or_default() };
                 let main = run(all, cpus, is_shared, stage, ready, stopped);
                 ringlog_reactor::run(core.clone(), main).map_err(StartError::Core)??;
-                // A broker on another machine may be starting on a shared folder already.
+                // A broker on another machine may be starting on a shared data directory already.
                 if !is_shared {
                     let begun = ringlog_reactor::run(core, resumed::begin_generation(&config));
                     begun.map_err(StartError::Core)?;
@@ -109,7 +110,7 @@ impl Node {
                 Ok(())
             })
             .map_err(StartError::Core)?;
-        // A node waits for a majority of its cluster. A signal must end that.
+        // A node waits for a majority of its cluster. A signal must end that wait.
         let summary = loop {
             match started.recv_timeout(SIGNAL_CHECKED_EVERY) {
                 Err(RecvTimeoutError::Timeout) => {

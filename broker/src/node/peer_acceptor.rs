@@ -27,7 +27,7 @@ use ringlog_replication::packet::{Hello, Packet};
 
 use super::handshakes::Handshakes;
 
-/// Who this node is, for those that connect to it.
+/// The identity and the state of this node, for the nodes that connect to it.
 pub struct Host {
     /// This node.
     pub identity: Identity,
@@ -95,7 +95,7 @@ impl Host {
         }
     }
 
-    /// Gives the console of another node the figures of this one. Any other asker gets no answer.
+    /// Gives the console of another node the figures of this one. Any other caller gets no answer.
     async fn answer(&self, stream: Stream, hello: Hello, request: String) -> Option<()> {
         let check = async move |home: Rc<Shard>| home.replicas()?.check_member(&hello).ok();
         self.cores.call(HOME_SHARD, check).await??;

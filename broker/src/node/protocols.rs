@@ -1,5 +1,5 @@
-//! How clients are served that do not speak Ringlog's own protocol. Each protocol of `config/protocols.rs`
-//! has a row.
+//! Serves the clients of protocols other than Ringlog's own. Each protocol of `config/protocols.rs` has a
+//! row.
 
 use std::rc::Rc;
 

@@ -25,7 +25,7 @@ use super::listeners::OpenPort;
 
 const STARTING: &str = "this node starts, or waits for its cluster; ask another one, or try again";
 /// How long a broker without a cluster lets its clients wait. After five seconds without an answer, a client
-/// takes the port for one of another program.
+/// assumes that the port belongs to another program.
 const SILENT_FOR: Duration = Duration::from_secs(3);
 
 /// The ports for clients.

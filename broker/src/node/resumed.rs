@@ -1,5 +1,5 @@
-//! Begins a new generation after the stop of a node that has gone on with its old journals. Earlier versions
-//! can start the data directory only after that.
+//! Begins a new generation after the stop of a node that has continued with its old journals. Earlier
+//! versions can start the data directory only after that.
 
 use ringlog_broker_base::config::BrokerConfig;
 use ringlog_broker_base::metadata::load::Metadata;
@@ -15,7 +15,7 @@ pub async fn begin_generation(config: &BrokerConfig) {
     }
 }
 
-/// The steps of a start, with the number of the one that has just ended.
+/// Runs the steps of a start, with the generation number of the run that has just ended.
 async fn try_to_begin(config: &BrokerConfig) -> Result<(), Box<dyn std::error::Error>> {
     let data_dir = config.data_dir.as_path();
     let _lock = lock_folder(data_dir).await?;

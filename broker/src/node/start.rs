@@ -116,7 +116,7 @@ async fn run_in_folder(
     let finding = ports.refuse_during(find_cluster(&config, addresses.clone(), security));
     let mut member = match config.cluster {
         None => finding.await,
-        // The other nodes may not be there for long.
+        // The other nodes may stay unreachable for a long time, so a stop ends the wait.
         Some(_) => until(stop.as_mut(), finding).await.ok_or(StartError::Interrupted)?,
     }?;
 
@@ -166,7 +166,8 @@ async fn send_clients_away(cores: &Cores) {
     futures_util::future::join_all((0..cores.count()).map(of_core)).await;
 }
 
-/// A service manager that hears of a stop would not let the same process start again.
+/// The last phase to report. Before a restart it is `Starting`, because a service manager that is notified of
+/// a stop would not let the same process start again.
 fn last_phase(reason: Option<&NodeError>) -> Phase {
     match reason {
         Some(NodeError::Stop(StopError::DirectoryGone(_))) => Phase::Starting,
@@ -191,8 +192,8 @@ async fn reason_to_end(cores: &Cores, data_dir: &Path) -> NodeError {
     }
 }
 
-/// A core that stops sends its clients away. They must find the next leaders then. Until those lead, the
-/// ports must stay open for clients and followers.
+/// Hands the leaderships over before the stop. A stopping core disconnects its clients, which must then find
+/// the new leaders. Until the new leaders lead, the ports must stay open for clients and followers.
 async fn leave_cluster(cores: &Cores) {
     let hand_over = async |shard: Rc<Shard>| {
         shard.replicas().expect("the node belongs to a cluster").hand_over().await;
@@ -286,8 +287,8 @@ struct Up {
     recovery: Vec<RecoverySummary>,
 }
 
-/// Starts the cores and recovers the data directory. If the disk is full, it ends them and tries the next
-/// way.
+/// Starts the cores and recovers the data directory. If the disk is full, ends the cores and tries the next
+/// `Way`.
 async fn recover(
     config: &BrokerConfig,
     cpus: Vec<Option<usize>>,

@@ -14,7 +14,7 @@ use ringlog_storage::{Damage, RecoverySummary};
 pub struct StartSummary {
     /// The address for clients.
     pub address: SocketAddr,
-    /// The addresses for clients of Kafka. That of `--kafka-listen` is the first one.
+    /// The addresses for clients of Kafka. The first one is the address of `--kafka-listen`.
     pub kafka_addresses: Vec<SocketAddr>,
     /// The number of shards.
     pub shards: u32,

@@ -57,7 +57,7 @@ pub enum RecoverError {
     /// The logs cannot be read.
     #[error(transparent)]
     Logs(#[from] RecoveryError),
-    /// An entry is of a later version.
+    /// An entry of the metadata log was written by a later version.
     #[error("this version cannot read the metadata of the cluster; use the version that has written it")]
     Newer,
     /// An I/O error.
@@ -82,7 +82,7 @@ pub struct Remains {
     pub damage: Option<String>,
     /// All partitions of the cluster.
     pub partitions: Vec<RemainingPartition>,
-    /// The topics for which one replica was not enough.
+    /// The topics whose settings require more than one in-sync replica, or more than one rack.
     pub safer_topics: Vec<String>,
     /// An earlier call has made the data directory a cluster of its own, and no broker has started in it yet.
     pub is_done: bool,
@@ -166,7 +166,8 @@ pub async fn look(data_dir: &Path, accepts_loss: bool) -> Result<Remains, Recove
     Ok(remains)
 }
 
-/// The file `quorum`. If it is lost, the other files say which node this is. The new cluster needs no more.
+/// Loads the file `quorum`. If it is lost, the other files identify this node, which is enough for the new
+/// cluster.
 async fn votes(data_dir: &Path, node: &NodeFile) -> Result<Option<QuorumFile>, MetadataError> {
     let is_in_cluster = node.hosted.iter().any(|topic| topic.id == METADATA_TOPIC_ID);
     match QuorumFile::load(data_dir).await {

@@ -71,7 +71,7 @@ pub struct DemoArgs {
 /// Runs the demo, and removes its files even after an error.
 pub fn run(args: &DemoArgs) -> Result<(), Failure> {
     // Signals must be blocked before any other thread exists. Then only the thread that waits for them
-    // receives Ctrl-C, and removes the folder.
+    // receives Ctrl-C, and removes the data directory.
     signal::block_termination().map_err(Failure::cannot("block signals"))?;
     let mut output = Output::open()?;
     let workspace = Workspace::create(args.dir.as_deref())?;

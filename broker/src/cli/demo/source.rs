@@ -25,11 +25,11 @@ const TEXT: &[&str] = &[
     include_str!("../serve.rs"),
     include_str!("../side_file.rs"),
 ];
-/// A pipe that says nothing for this long was inherited, for example from a service manager.
+/// A pipe that sends nothing for this long was probably inherited, for example from a service manager.
 const SILENT_AFTER: Duration = Duration::from_secs(5);
 /// A record must fit into a batch, with its header.
 const MOST_LINE_BYTES: usize = DEFAULT_MAX_BATCH_BYTES - 1024;
-/// So many short lines at the beginning of the input are sent again one at a time.
+/// This many short lines at the beginning of the input are sent again one at a time.
 const KEPT_LINES: usize = 1_000;
 const KEPT_LINE_BYTES: usize = 4 << 10;
 
@@ -73,7 +73,7 @@ impl Source {
         })
     }
 
-    /// The name of the input, for people.
+    /// The name of the input, for messages.
     pub fn name(&self) -> &str {
         &self.name
     }

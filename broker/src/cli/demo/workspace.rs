@@ -16,7 +16,8 @@ pub struct Workspace {
 }
 
 impl Drop for Workspace {
-    /// Without its folder, the broker fails. That error must not end the process before the signal does.
+    /// The broker fails when its data directory is removed. That error must not end the process before the
+    /// signal does.
     fn drop(&mut self) {
         drop(self.ending.lock());
     }
@@ -40,7 +41,7 @@ impl Workspace {
         self.folder.path()
     }
 
-    /// The name of its file system.
+    /// The name of the directory's file system.
     pub fn file_system(&self) -> &str {
         &self.file_system
     }
@@ -74,7 +75,7 @@ fn remove(path: &Path) {
 }
 
 /// The system's temporary directory. If that is in memory and `/var/tmp` is not, `/var/tmp`, because the demo
-/// must measure the syncs of a disk.
+/// must measure the fsyncs of a real disk.
 fn on_a_disk() -> PathBuf {
     let is_memory = |path: &Path| probe::file_system(path).is_ok_and(|name| name == "tmpfs");
     let usual = std::env::temp_dir();

@@ -48,11 +48,11 @@ pub struct ProgramArgs {
 }
 
 impl ProgramArgs {
-    /// Runs the program for a job, and settles that.
+    /// Runs the program for a job, and settles the job.
     ///
     /// # Errors
     /// If the program, or a command of its script, cannot be started. That would fail for all jobs, so this
-    /// one goes back.
+    /// job returns to the queue.
     pub fn work(&self, job: Job, format: &Format, null: &str) -> Result<(), Failure> {
         let program = self.run.as_ref().expect("there is a program");
         let status = match self.run_for(Command::new(program), &job, format, null) {
@@ -71,7 +71,7 @@ impl ProgramArgs {
         let name =
             format!("partition {} offset {}, delivery {}", job.partition, job.offset, job.deliveries());
         let settled = match status.code().filter(|code| !SIGNALED.contains(code)) {
-            // The delivery counts, in case that only this record has the effect.
+            // The delivery is counted, because this record alone may cause the failure.
             Some(code) if NOT_RUN.contains(&code) => {
                 return Err(Failure::said(format!(
                     "{name}: {status}; the program cannot run one of its commands"
@@ -108,7 +108,7 @@ impl ProgramArgs {
     ) -> io::Result<ExitStatus> {
         let mut input = Vec::new();
         format.write(&mut input, job, null)?;
-        // In a process group of its own, it finishes its job after Ctrl-C.
+        // In a process group of its own, the program finishes its job after Ctrl-C.
         command.args(&self.arguments).stdin(Stdio::piped()).process_group(0).envs([
             ("RINGLOG_JOB_TOPIC", job.topic.to_string()),
             ("RINGLOG_JOB_PARTITION", job.partition.to_string()),

@@ -22,7 +22,7 @@ use crate::cli::records::RecordOutput;
 
 /// The most jobs that are printed together.
 const PRINTED_TOGETHER: u64 = 500;
-/// How often a worker without jobs looks whether it is done.
+/// How often a worker without jobs checks whether it is done.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// The jobs of a command, up to its limits.
@@ -33,7 +33,7 @@ struct Jobs<'a> {
     queue: Queue,
     stop: &'a Stop,
     left: u64,
-    /// The worker has said what `--until-end` waits for.
+    /// The worker has printed what `--until-end` waits for.
     has_warned: Cell<bool>,
 }
 
@@ -48,7 +48,7 @@ pub fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
     // A program may need any time for the job that it has.
     let stop = Stop::at_signals((!has_program).then_some(PRINT_WITHIN))?;
     let mut output = (!has_program).then(|| RecordOutput::decoding(&args.decode)).transpose()?;
-    // The programs write there too, and would fail for each job.
+    // The programs write to standard output too, and would fail for each job if it is closed.
     stop.when_output_closes()?;
     let client = args.broker.connect_unless(&stop)?;
     let (admin, left) = (client.admin(), args.count.unwrap_or(u64::MAX));
@@ -113,7 +113,7 @@ impl Jobs<'_> {
     }
 
     fn close(self) {
-        // The job is delivered again then, as after any crash.
+        // If the close fails, the jobs are delivered again, as after a crash.
         if let Err(error) = block_on(self.queue.close()) {
             say!("ringlog: warning: {error}");
         }
@@ -169,7 +169,7 @@ fn run_programs(mut jobs: Jobs<'_>) -> Result<(), Failure> {
         jobs.queue.stop();
         taken
     });
-    // Only now, so that it also waits until the broker has the jobs that the threads have given back.
+    // Closes after the threads have ended, so that the close also waits for the jobs that they have returned.
     jobs.close();
     taken?;
     stop.reason()

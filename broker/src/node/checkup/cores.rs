@@ -32,7 +32,7 @@ struct Examined {
     doubtful_cuts: Cell<u64>,
 }
 
-/// What a core says about itself.
+/// What a core reports about itself.
 struct Answer {
     disk: DiskProgress,
     symptoms: Vec<Symptom>,
@@ -125,8 +125,8 @@ async fn answer(shard: Rc<Shard>) -> Answer {
     Answer { disk, symptoms, unreached, doubtful_cuts }
 }
 
-/// Counts after each new side file, and regularly while there are some: an operator removes them without the
-/// broker.
+/// Counts the side files after each new one, and regularly while there are some, because an operator removes
+/// them without the broker.
 async fn count_side_files(home: Rc<Shard>, cores: Vec<Rc<Examined>>) {
     let cuts = || cores.iter().map(|core| core.doubtful_cuts.get()).sum::<u64>();
     loop {

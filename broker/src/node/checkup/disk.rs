@@ -1,7 +1,8 @@
 //! Decides from the progress of a core whether its disk hangs, or is slow.
 //!
-//! Producers wait for synced writes, so those count first. Other operations, such as the fsync of many
-//! segments, may take long on a sound disk. They count when appends wait for them, or much later.
+//! Producers wait for synced writes (the fsyncs of commits), so those count first. Other operations, such as
+//! the fsync of many segments, may take long on a healthy disk. They count only when appends wait for them,
+//! or after a much longer time.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use ringlog_replication::notice::Symptom;
 /// The disk of a core at one moment. The times do not include pauses of the core.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskProgress {
-    /// The moment.
+    /// The time of the sample.
     pub at: Duration,
     /// The age of the oldest synced write that has not ended.
     pub synced_write: Duration,
@@ -72,7 +73,8 @@ impl DiskWatch {
 mod tests {
     use super::*;
 
-    /// The causes after samples of each second: the ages of both kinds, the commits, the delayed appends.
+    /// The causes of the symptoms for one sample per second. A sample has the ages of the oldest synced write
+    /// and of the oldest file operation, the commits, and the delayed appends.
     fn causes(samples: &[(u64, u64, u64, u64)]) -> Vec<String> {
         let mut watch = DiskWatch::default();
         let judge = |(at, &(synced_write, operation, commits, delayed_appends))| {

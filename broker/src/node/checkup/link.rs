@@ -1,5 +1,5 @@
-//! Hands the partitions of this node over when its records do not reach their followers, and tests the way to
-//! those until it works again.
+//! Hands the partitions of this node over when its records do not reach their followers, and probes those
+//! followers until they are reachable again.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -19,7 +19,7 @@ use super::probation::Probation;
 /// The followers that were not reached.
 #[derive(Default)]
 pub struct Link {
-    /// For each of them, a task that ends when it is reached again.
+    /// For each unreached follower, a task that ends when the follower is reached again.
     probing: BTreeMap<NodeId, Task<()>>,
 }
 

@@ -1,7 +1,7 @@
 //! Examines this node regularly, on the controller's core, and logs each symptom when it begins and ends.
 //!
-//! `cores` asks each core about its disk and its replicas. `link` tests the way to followers that were not
-//! reached. `probation` keeps a node that was sick from coming back too early.
+//! `cores` asks each core about its disk and its replicas. `link` probes the followers that were not reached.
+//! `probation` keeps a node that was sick from coming back too early.
 
 mod cores;
 mod disk;
@@ -44,7 +44,7 @@ pub(super) async fn run(home: Rc<Shard>) {
             symptoms.extend(waiting.filter(|wait| unreached.is_none() || wait.severity == Severity::Down));
             symptoms.extend(unreached);
         }
-        // Several cores have the same disk.
+        // Several cores can report the same symptom, because they share a disk.
         symptoms.sort_cold_by(|one, other| {
             (Reverse(one.severity), &one.cause).cmp(&(Reverse(other.severity), &other.cause))
         });
@@ -55,7 +55,8 @@ pub(super) async fn run(home: Rc<Shard>) {
     }
 }
 
-/// `applying` is the end of the committed entries at some moment, until they are applied.
+/// Reports a symptom if this node applies the metadata log late. `applying` keeps a committed end offset and
+/// the time when it was seen, until that offset is applied.
 fn late_metadata(home: &Shard, quorum: &Quorum, applying: &mut Option<(Offset, Instant)>) -> Option<Symptom> {
     let (applied, committed) = quorum.metadata_progress();
     applying.take_if(|(end, _)| applied >= (*end).min(committed));

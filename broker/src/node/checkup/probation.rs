@@ -8,12 +8,12 @@ use ringlog_broker_base::limits::{LEADS_AGAIN_AFTER, MAX_RELAPSES, RELAPSE_WITHI
 use ringlog_reactor::{Instant, now};
 use ringlog_replication::notice::Symptom;
 
-/// The last illness of this node.
+/// When and how often this node was sick recently.
 #[derive(Default)]
 pub struct Probation {
     /// When the node was last down, or has handed its partitions over.
     sick_at: Option<Instant>,
-    /// The illnesses before that one, each soon after the other.
+    /// How often in a row the node has become sick again soon after the previous time.
     relapses: u32,
     /// The node is down, or has not been well for long enough to take part again.
     stays_out: bool,
@@ -42,7 +42,7 @@ impl Probation {
         )
     }
 
-    /// Whether the node may hand its partitions over now, which counts as an illness. If the next leader
+    /// Whether the node may hand its partitions over now, which counts as being sick. If the next leader
     /// cannot do better, the partitions must not go back and forth all the time.
     pub fn may_hand_over(&mut self) -> bool {
         let may = self.left_of(LEADS_AGAIN_AFTER).is_none();
@@ -57,7 +57,7 @@ impl Probation {
         self.relapses = if is_relapse { MAX_RELAPSES.min(self.relapses + 1) } else { 0 };
     }
 
-    /// What is left of a wait that has this length after a first illness.
+    /// The rest of a wait. The wait is `first` without a relapse, and doubles with each relapse.
     fn left_of(&self, first: Duration) -> Option<Duration> {
         (first * (1 << self.relapses)).checked_sub(now() - self.sick_at?)
     }

@@ -40,7 +40,7 @@ struct Ports {
 }
 
 impl Brokers {
-    /// Starts the processes. `admin` is for the first one.
+    /// Starts the processes. `admin` is the admin address of the first broker.
     pub fn start(folder: &Path, io: Backend, admin: Option<SocketAddr>) -> Result<Brokers, Failure> {
         let all = free_ports(admin)?;
         let (peers, mut brokers) = (joined(all.iter().map(|ports| ports.peer), ","), Brokers(Vec::new()));

@@ -1,5 +1,4 @@
-//! `ringlog demo --live`: a cluster of three with the traffic of a small shop, to be looked at in the
-//! console.
+//! `ringlog demo --live`: a cluster of three with the traffic of a small shop, to show in the console.
 //!
 //! `brokers` starts the cluster, `shop` makes the records, and `services` writes and reads them.
 

@@ -1,6 +1,6 @@
 //! The programs of the live demo's shop: a producer, consumer groups, and the workers of a queue.
 //!
-//! Each program is a thread that runs until the process ends. It goes on after errors, because the user may
+//! Each program is a thread that runs until the process ends. It continues after errors, because the user may
 //! kill a broker on purpose.
 
 use std::error::Error;

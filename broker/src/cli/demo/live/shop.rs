@@ -13,7 +13,7 @@ pub struct Stream {
     pub settings: &'static [(&'static str, &'static str)],
     /// The mean number of records a second.
     pub rate: f64,
-    /// The topic begins with records of so many past seconds, so that lag shows at once.
+    /// The topic begins with records of this many past seconds, so that lag shows at once.
     pub past_s: i64,
     /// Makes the record with this running number.
     pub record: fn(&Random, u64) -> Record,
