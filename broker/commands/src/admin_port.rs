@@ -1,5 +1,5 @@
-//! How subcommands ask the admin port of a broker. They are for the broker's own machine, or a network on
-//! which it needs no authentication, so this is plain HTTP.
+//! How subcommands ask the admin port of a broker. These subcommands are for the broker's own machine, or for
+//! a network without authentication, so this is plain HTTP.
 
 use std::env;
 use std::io::{self, Read, Write};
@@ -19,7 +19,7 @@ use crate::output::joined;
 
 /// Time limit for each step of a request.
 const WITHIN: Duration = Duration::from_secs(10);
-/// The longest answer. The partitions of a full node have a tenth of it.
+/// The size limit of an answer. The answer for a node with the most partitions is a tenth of this.
 const ANSWER_BYTES: u64 = 256 << 20;
 
 /// Reads HOST:PORT, also as the URL that a broker logs.
@@ -32,7 +32,7 @@ pub fn parse_address(text: &str) -> Result<NodeAddress, String> {
 #[derive(Clone)]
 pub struct AdminPort {
     address: NodeAddress,
-    /// The brokers of which it is expected to be one; none if any is right.
+    /// The port is expected to belong to one of these brokers. Empty if any broker is right.
     expected: Vec<NodeAddress>,
 }
 
@@ -52,7 +52,7 @@ impl AdminPort {
         }
     }
 
-    /// Gets a page. The error is the reason, for people.
+    /// Gets a page. The error is a message for the user.
     pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
         let address = &self.address;
         let answer = exchange(address, path).map_err(|error| {
@@ -66,8 +66,8 @@ impl AdminPort {
         page.map_err(|reason| format!("{reason} (at {address})"))
     }
 
-    /// Fails if the broker that listens at `listen` is none of the expected ones, and warns if it may be
-    /// none.
+    /// Fails if the broker that listens at `listen` is not one of the expected brokers. Warns if that is
+    /// uncertain.
     fn check_broker(&self, listen: Option<SocketAddr>) -> Result<(), String> {
         static WARNED: Once = Once::new();
         let listen = listen.filter(|listen| listen.port() != 0);
@@ -90,7 +90,7 @@ impl AdminPort {
 }
 
 /// Whether `address` leads to the broker of this machine that listens at `listen`. `None` if names or
-/// forwarded ports leave that open.
+/// forwarded ports make that uncertain.
 fn is_same(address: &NodeAddress, listen: SocketAddr) -> Option<bool> {
     let is_localhost = address.host().eq_ignore_ascii_case("localhost");
     let is_loopback = is_localhost || address.ip().is_some_and(|ip| ip.is_loopback());
@@ -123,7 +123,7 @@ fn exchange(address: &NodeAddress, path: &str) -> io::Result<Vec<u8>> {
     Ok(answer)
 }
 
-/// `None` if it is no answer of an admin port.
+/// Parses an answer. `None` if it does not come from an admin port.
 fn read<T: DeserializeOwned>(answer: &[u8]) -> Option<Result<T, String>> {
     let (head, body) = str::from_utf8(answer).ok()?.strip_prefix("HTTP/")?.split_once("\r\n\r\n")?;
     if head.split(' ').nth(1)? == "200" {

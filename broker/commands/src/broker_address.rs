@@ -18,7 +18,7 @@ use crate::stop::{Stop, stopped_by};
 
 /// The pause before the next attempt.
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// After this time, the command says what it waits for.
+/// After this time, the command prints what it waits for.
 const SILENT_FOR: Duration = Duration::from_secs(2);
 /// The kernel closes the `io_uring` of a killed broker after its process has ended, and its port accepts
 /// connections until then. A port of another protocol closes them too, so this wait is short.
@@ -108,7 +108,7 @@ impl BrokerAddress {
 struct Patience {
     /// The value of `--connect-timeout`.
     given: Option<Duration>,
-    /// When the wait without a limit has ended. The limits count from there.
+    /// The time at which the last unlimited wait has ended. The time limits count from then.
     counted_from: Duration,
 }
 

@@ -194,7 +194,7 @@ fn set_offsets(
     }
 }
 
-/// The failure of a request about a group. It names the members that are in the way, or a similar group.
+/// The failure of a request about a group. It names the members that block the request, or a similar group.
 fn explain(admin: &Admin, name: &str, error: AdminError) -> Failure {
     let is = |code| matches!(&error, AdminError::Refused(refusal) if refusal.code == code);
     if is(ErrorCode::UnknownGroup)

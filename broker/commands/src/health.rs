@@ -18,7 +18,7 @@ use crate::output::Output;
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// While the command waits, it prints the reason at this interval.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
-/// A name is gone when so many lookups have failed, one after the other.
+/// A host name counts as removed after this many failed lookups in a row.
 const LOOKUPS: u32 = 6;
 
 /// Check whether a broker is alive or ready, or its cluster is whole
@@ -83,13 +83,15 @@ pub fn run(args: &HealthArgs) -> Result<(), Failure> {
             Err(_) => sleep(AGAIN_AFTER),
         }
     };
-    // The quorum misses a node some seconds before the cluster calls it down, so a good answer is not enough.
+    // A good answer is not enough: the quorum loses a node some seconds before the cluster reports it as
+    // down.
     keep_majority(args, &port);
     let Verdict { reason } = verdict?;
     Output::open()?.print(|out| writeln!(out, "ok: {reason}"))
 }
 
-/// For a hook that runs before a broker is stopped, whatever the hook returns.
+/// Waits while the quorum needs this broker for its majority. This is for a hook that runs before a stop,
+/// because the broker is stopped whatever the hook returns.
 fn keep_majority(args: &HealthArgs, port: &AdminPort) {
     let began = Instant::now();
     // One lookup may fail although the name exists.

@@ -4,7 +4,7 @@ use ringlog_protocol::internal_topics::{AUDIT_TOPIC, is_internal};
 
 use crate::failure::Failure;
 
-/// Refuses records for such a topic. They would count as the state of groups and transactions.
+/// Refuses records for an internal topic. They would count as the state of groups and transactions.
 pub fn check_writable(topic: &str) -> Result<(), Failure> {
     if !is_internal(topic) {
         return Ok(());
@@ -14,7 +14,7 @@ pub fn check_writable(topic: &str) -> Result<(), Failure> {
     )))
 }
 
-/// Refuses a change of such a topic, unless the user asks for it.
+/// Refuses a change of an internal topic, unless the user asks for it.
 pub fn check(topic: &str, is_asked: bool) -> Result<(), Failure> {
     if !is_internal(topic) || is_asked {
         return Ok(());

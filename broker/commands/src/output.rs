@@ -1,7 +1,7 @@
 //! Buffered standard output for data. The buffer is written when it is full, and before the command waits for
 //! something.
 //!
-//! Text for people is escaped here, as [`ringlog_reactor::say`] escapes messages.
+//! Human-readable text is escaped here, as [`ringlog_reactor::say`] escapes messages.
 
 use std::env;
 use std::fmt::Display;
@@ -75,7 +75,7 @@ impl Output {
         self.out.buffer().is_empty() && !self.has_failed
     }
 
-    /// Prints a text for people, with its special characters escaped.
+    /// Prints a human-readable text, with its special characters escaped.
     pub fn print(&mut self, print: impl FnOnce(&mut Vec<u8>) -> io::Result<()>) -> Result<(), Failure> {
         let mut text = Vec::new();
         print(&mut text).map_err(Failure::said)?;
@@ -86,13 +86,13 @@ impl Output {
         self.print_raw(|out| out.write_all(escape::lines(&String::from_utf8_lossy(text)).as_bytes()))
     }
 
-    /// Prints this program's own text, which may command the terminal.
+    /// Prints this program's own text, which may contain control sequences for the terminal.
     pub fn print_raw(&mut self, print: impl FnOnce(&mut Buffer) -> io::Result<()>) -> Result<(), Failure> {
         self.write(print)?;
         self.flush()
     }
 
-    /// Writes one value as JSON, for people and programs.
+    /// Writes one value as JSON, for users and programs.
     pub fn write_json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
         self.write_json_text(serde_json::to_string_pretty(value))
     }

@@ -133,7 +133,7 @@ pub fn stopped_by(reason: Reason) -> Failure {
     }
 }
 
-/// Waits for `future` or for a reason to stop. If both are there, the reason to stop is returned.
+/// Waits for `future` or for a reason to stop. If both are ready, the reason to stop is returned.
 pub async fn unless_stopped<F: Future>(stop: &Stop, future: F) -> Result<F::Output, Reason> {
     let mut future = std::pin::pin!(future);
     let mut raised = std::pin::pin!(stop.raised());

@@ -104,7 +104,8 @@ struct Rules {
 }
 
 impl Action {
-    /// `remove` takes any host that is stored, because other tools and earlier versions have stored any text.
+    /// Checks the host. `remove` accepts any stored host, because other tools and earlier versions store any
+    /// text.
     fn check_host(&self) -> Result<(), Failure> {
         match self {
             Action::Add(new) => new.wish.host().map(drop),

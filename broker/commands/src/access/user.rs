@@ -1,4 +1,4 @@
-//! `ringlog user`: the users that log in with a password.
+//! `ringlog user`: the users that authenticate with a password.
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};

@@ -16,9 +16,9 @@ use super::present::REQUESTS_TOGETHER;
 use super::values::{Settings, default_of, limit_text, with_unit};
 use crate::output::counted;
 
-/// The library sends so many ACLs in one request, so they have one outcome.
+/// The library sends this many ACLs in one request, so they have one outcome.
 const ACLS_TOGETHER: usize = 200;
-/// Thousands of new topics take minutes, and the user should see that the command works.
+/// How often progress is printed. Creating thousands of topics takes minutes.
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 /// One change of a cluster.
@@ -43,8 +43,9 @@ pub struct NewValue {
 }
 
 impl NewValue {
-    /// The change for a topic with so many replicas. A broker takes the default of `min.insync.replicas` from
-    /// the partition with the fewest, so after a move of single partitions the diff would never be empty.
+    /// The change for a topic with this many replicas. The default of `min.insync.replicas` is sent as a
+    /// value: a broker would take it from the partition with the fewest replicas, so after a move of single
+    /// partitions the diff would never be empty.
     pub fn request(&self, replicas: u32) -> SettingChange {
         let named_default = || default_of(&self.key, replicas).filter(|_| self.key == MIN_IN_SYNC);
         (self.key.clone(), self.to.clone().or_else(named_default))
@@ -58,7 +59,7 @@ pub fn make_all(admin: &Admin, changes: &[Change], is_cluster: bool) -> Vec<Resu
     for step in changes.chunk_by(|one, next| one.rank() == next.rank()) {
         let together = match step[0] {
             Change::AddAcl(_) | Change::RemoveAcl(_) => ACLS_TOGETHER,
-            // A cluster places partitions by those that it has. Requests at the same time get the same nodes.
+            // Placement depends on the existing partitions, so concurrent requests would get the same nodes.
             Change::CreateTopic { .. } | Change::AddPartitions { .. } if is_cluster => 1,
             _ => REQUESTS_TOGETHER,
         };
@@ -92,8 +93,8 @@ impl Change {
         }
     }
 
-    /// Lower ranks are made first, so that a failure leaves a safe state. An ACL that denies is there before
-    /// and after those that allow, and a topic is never without its ACLs. Deletions follow all additions.
+    /// Lower ranks are made first, so that a failure leaves a safe state. Deny ACLs are added before allow
+    /// ACLs and removed after them, and a topic is never without its ACLs. Deletions follow all additions.
     pub fn rank(&self) -> u8 {
         match self {
             Change::AddAcl(rule) if rule.permission == Permission::Deny => 0,

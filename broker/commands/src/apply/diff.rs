@@ -18,7 +18,7 @@ use crate::output::counted;
 /// The differences between a file and a cluster.
 #[derive(Debug, Default)]
 pub struct Diff {
-    /// In the order in which they are made.
+    /// The changes, in the order in which they are made.
     pub changes: Vec<Change>,
     /// The deletions that `--delete` does not ask for.
     pub kept: Vec<Change>,
@@ -74,7 +74,8 @@ pub fn compare(wanted: &Wanted, present: &Present, delete: &[Kind]) -> Result<Di
     if mistakes.is_empty() { Ok(diff) } else { Err(mistakes) }
 }
 
-/// Kafka's tools write `::1` as `0:0:0:0:0:0:0:1`. Other spellings of a name or a principal mean another one.
+/// Kafka's tools write `::1` as `0:0:0:0:0:0:0:1`. Other spellings of a name or a principal are not
+/// equivalent.
 fn with_usual_host(rule: &Rule) -> Rule {
     Rule { host: in_usual_form(rule.clone()).host, ..rule.clone() }
 }

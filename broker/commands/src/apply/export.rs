@@ -75,7 +75,7 @@ fn value(text: &str) -> String {
     if is_number || ["true", "false"].contains(&text) { text.to_owned() } else { quoted(text) }
 }
 
-/// A string of TOML on one line, without characters that command a terminal.
+/// A string of TOML on one line, without control characters.
 fn quoted(text: &str) -> String {
     let escaped = text.chars().map(|letter| match letter {
         '"' | '\\' => format!("\\{letter}"),

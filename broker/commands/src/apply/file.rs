@@ -61,7 +61,7 @@ impl Kind {
 #[derive(Debug, Default)]
 pub struct Wanted {
     pub topics: BTreeMap<String, WantedTopic>,
-    /// Each ACL with exactly the texts of the file, and the place of its table.
+    /// Each ACL with exactly the texts of the file, and the position of its table in the file.
     pub acls: BTreeMap<Rule, usize>,
     pub quotas: BTreeMap<(Entity, Rate), f64>,
 }
@@ -69,20 +69,20 @@ pub struct Wanted {
 /// A topic of the file. Without a number of partitions or replicas, an existing topic keeps its own.
 #[derive(Debug)]
 pub struct WantedTopic {
-    /// The place of its table.
+    /// The position of the topic's table in the file.
     pub at: usize,
-    /// The number, and its place.
+    /// The number of partitions, and its position in the file.
     pub partitions: Option<(u32, usize)>,
-    /// With `replication.factor`, if the file has a number of replicas.
+    /// The settings. They include `replication.factor` if the file has a number of replicas.
     pub settings: Settings,
-    /// The place of each setting.
+    /// The position of each setting in the file.
     pub places: BTreeMap<String, usize>,
 }
 
 /// Why a file is refused.
 #[derive(Debug)]
 pub struct Mistake {
-    /// The place, in bytes from the beginning of the file.
+    /// The position, in bytes from the beginning of the file.
     pub at: usize,
     pub why: String,
 }
@@ -135,12 +135,12 @@ impl WantedTopic {
         ReplicaSettings::of(&self.settings).replicas
     }
 
-    /// The place of a setting, or of the topic if the file does not name the setting.
+    /// The position of a setting, or of the topic if the file does not name the setting.
     pub fn place_of(&self, key: &str) -> usize {
         self.places.get(key).copied().unwrap_or(self.at)
     }
 
-    /// The place of the setting that an error of the broker's checks names first.
+    /// The position of the setting that an error of the broker's checks names first.
     pub fn place_of_error(&self, why: &str) -> usize {
         self.place_of(why.split(['`', '=']).nth(1).unwrap_or_default())
     }

@@ -141,7 +141,7 @@ fn apply(args: &ApplyArgs, path: &Path) -> Result<(), Failure> {
     let is_to_change = !args.dry_run && !diff.changes.is_empty();
     if is_to_change && !args.yes {
         ask(path)?;
-        // The answer may take long, and it holds only for what was shown.
+        // The user may take long to confirm, and confirms only the diff that was shown.
         if compare(&admin, &source, &wanted, &args.delete)?.changes != diff.changes {
             return Err(Failure::refused("the cluster has changed since the diff; run the command again"));
         }
@@ -228,7 +228,7 @@ fn ask(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Says what was done. After a failure, it names each change.
+/// Prints what was done. After a failure, it names each change.
 fn report(changes: &[Change], outcomes: &[Result<(), AdminError>]) -> Result<(), Failure> {
     let done = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
     if done == changes.len() {

@@ -23,7 +23,7 @@ pub const REQUESTS_TOGETHER: usize = 16;
 #[derive(Default)]
 pub struct Present {
     pub nodes: usize,
-    /// Without the reserved ones.
+    /// The topics by name, without the reserved ones.
     pub topics: BTreeMap<String, PresentTopic>,
     pub acls: BTreeSet<Rule>,
     pub quotas: BTreeMap<(Entity, Rate), f64>,

@@ -12,7 +12,7 @@ use ringlog_reactor::cold::{ColdCollect, ColdSort};
 /// The settings of a topic, by their keys.
 pub type Settings = BTreeMap<String, String>;
 
-/// The default of this setting depends on the client, so no value means the same as the default.
+/// The default of this setting depends on the client, so no explicit value is equal to the default.
 const AHEAD: &str = "message.timestamp.after.max.ms";
 const TIME_UNITS: [(u64, &str); 4] = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1000, "s")];
 const SIZE_UNITS: [(u64, &str); 4] = [(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
@@ -21,7 +21,7 @@ static DEFAULTS: LazyLock<BTreeMap<&str, String>> = LazyLock::new(|| {
     describe_settings(&Settings::new()).into_iter().map(|one| (one.key, one.value)).collect_cold()
 });
 
-/// The default of a setting in a topic with so many replicas. `None` if there is no single one.
+/// The default of a setting in a topic with this many replicas. `None` if there is no single one.
 pub fn default_of(key: &str, replicas: u32) -> Option<String> {
     match key {
         MIN_IN_SYNC => Some(default_min_in_sync(replicas).to_string()),

@@ -41,7 +41,7 @@ impl Nodes {
     }
 }
 
-/// Lets other nodes lead the partitions of these, or ends that.
+/// Drains these nodes, so that other nodes lead their partitions. With `undo`, ends the drain.
 pub fn drain(admin: &Admin, nodes: &Nodes, undo: bool) -> Result<(), Failure> {
     let (name, nodes) = nodes.find(admin)?;
     for &node in &nodes {

@@ -18,7 +18,7 @@ use crate::output::{counted, joined};
 
 /// How often the state of a move is looked up.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// If no move has ended for this long, the command says what it waits for.
+/// If no move has ended for this long, the command prints what it waits for.
 const SILENT_FOR: Duration = Duration::from_secs(3);
 /// How often a request is sent if its outcome is unknown. Such requests can be repeated.
 const ATTEMPTS: usize = 3;
@@ -35,7 +35,8 @@ pub fn replace(admin: &Admin, node: u32, by: u32) -> Result<(), Failure> {
     wait_until_empty(admin, node, true)
 }
 
-/// An obstacle ends the command, unless it `is_patient`. The cluster goes on in both cases.
+/// Waits until a node has no replicas. An obstacle ends the command, unless `is_patient` is set. The cluster
+/// continues the moves in both cases.
 fn wait_until_empty(admin: &Admin, node: u32, is_patient: bool) -> Result<(), Failure> {
     let (mut bar, mut said) = (Waiting::new(), None);
     loop {
@@ -114,8 +115,9 @@ fn wait_until_balanced(admin: &Admin) -> Result<(), Failure> {
     }
 }
 
-/// Each request begins more moves, until none is left. Returns true as soon as the cluster has the goal, and
-/// goes on by itself: a further request would set the goal again after an operator has cancelled it.
+/// Repeats the request, which begins more moves each time, until no move is left. Returns true as soon as the
+/// cluster has stored the goal and continues by itself: a further request could set the goal again after an
+/// operator has cancelled it.
 fn repeat(
     admin: &Admin,
     change: &ChangeCluster,
@@ -216,7 +218,7 @@ fn why_stuck(cluster: &ClusterInfo, known: &PartitionReplicas, to: &[u32]) -> Op
     ))
 }
 
-/// The numbers of nodes, for people.
+/// The numbers of nodes, as text for a message.
 pub fn names(nodes: &[u32]) -> String {
     joined(nodes, ", ")
 }
@@ -225,7 +227,7 @@ pub fn names(nodes: &[u32]) -> String {
 struct Waiting {
     bar: ProgressBar,
     most: u32,
-    /// How many partitions were left at the last look, and since when.
+    /// How many partitions were left at the last check, and since when.
     left: (u32, Instant),
     /// The message that was printed last, and which nodes ran then.
     said: (String, Vec<bool>),
@@ -260,7 +262,7 @@ impl Waiting {
         left == 0
     }
 
-    /// Says what the moves wait for, unless that was said last.
+    /// Prints what the moves wait for, unless the last message was the same.
     fn explain(&mut self, admin: &Admin) {
         self.left.1 = Instant::now();
         let Ok(cluster) = block_on(admin.cluster(None)) else { return };
@@ -269,7 +271,7 @@ impl Waiting {
         let symptoms = block_on(admin.health()).map(|health| health.symptoms).unwrap_or_default();
         let faults = symptoms.into_iter().filter(|symptom| symptom.is_fault);
         causes.extend(faults.map(|fault| format!("node {}: {}", fault.node, one_line(&fault.message))));
-        // The numbers in a symptom, such as its age, change at each look.
+        // The numbers in a symptom, such as its age, change at each check.
         let message = causes.concat().replace(|letter: char| letter.is_ascii_digit(), "");
         let said = (message, cluster.nodes.iter().map(|node| node.is_running).collect());
         if !causes.is_empty() && said != self.said {

@@ -1,4 +1,4 @@
-//! `ringlog cluster moves`: how far the partitions are that move, and when they will have arrived.
+//! `ringlog cluster moves`: the progress of the moving partitions, and the estimated time left.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -15,7 +15,7 @@ use super::moving::names;
 use crate::failure::Failure;
 use crate::output::{Output, column_width, counted};
 
-/// The time between the two looks that give the rate.
+/// The time between the two samples that give the rate.
 const MEASURED_FOR: Duration = Duration::from_secs(2);
 
 #[derive(Serialize)]
@@ -47,7 +47,7 @@ struct Move {
     obstacle: Option<String>,
 }
 
-/// By node, topic and partition.
+/// The states of the replicas, by node, topic and partition.
 type Replicas = BTreeMap<(u32, u64, u32), ReplicaState>;
 
 /// Shows the moves.

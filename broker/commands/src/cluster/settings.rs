@@ -27,7 +27,8 @@ pub fn run(admin: &Admin, set: &[(String, String)], unset: &[String]) -> Result<
     Ok(())
 }
 
-/// A rate also slows down a node that was offline, so one that was left after a move must be seen.
+/// Prints the rate limits for moves. A limit also slows down a node that catches up after it was offline, so
+/// the operator must see a limit that was forgotten after a move.
 pub fn write_limits(settings: &BTreeMap<String, String>, out: &mut impl Write) -> io::Result<()> {
     for (key, value) in settings.iter().filter(|(key, _)| key.starts_with(MOVE_RATE)) {
         let rate = size(value.parse().unwrap_or(0));

@@ -21,7 +21,8 @@ pub fn show(admin: &Admin, json: bool) -> Result<(), Failure> {
         true => output.write_json(&status)?,
         false => output.print(|out| write(&status, out))?,
     }
-    // The cluster serves without its store, so the state and the exit code stay.
+    // The cluster works without its object store, so problems of the store change neither the state nor the
+    // exit code.
     if !json
         && status.state != State::NoQuorum
         && let Ok(remote) = block_on(admin.remote_status())

@@ -1,4 +1,4 @@
-//! The releases of the nodes, the level of the cluster, and the order of a rolling restart.
+//! The releases of the nodes, the feature level of the cluster, and the order of a rolling restart.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -71,7 +71,7 @@ impl<'a> Upgrade<'a> {
     }
 }
 
-/// Shows the releases, after a decision about the level.
+/// Shows the releases, after a decision about the feature level.
 pub fn show(admin: &Admin, action: UpgradeAction, json: bool) -> Result<(), Failure> {
     let known = block_on(admin.upgrade(action))?;
     let (mut output, upgrade) = (Output::open()?, Upgrade::of(&known));
@@ -107,8 +107,8 @@ pub fn may_stop(admin: &Admin, nodes: &Nodes) -> Result<(), Failure> {
         return Err(Failure::refused(format!("there is no {name}; `ringlog cluster status` has all")));
     }
     let found = block_on(admin.restart_together(&nodes))?;
-    // A single node that something cannot do without may stop, because waiting does not help. Several can
-    // stop in turn.
+    // A single node may stop even if a partition or the quorum depends on it, because waiting does not help.
+    // Several nodes can stop one after the other instead.
     if nodes.len() > 1 {
         let each = block_on(admin.restart_plan())?.into_iter().filter(|one| nodes.contains(&one.node));
         let other_voters = cluster.voters.iter().filter(|voter| !nodes.contains(voter)).count();

@@ -127,7 +127,7 @@ struct Settings {
 }
 
 impl Settings {
-    /// A mirror with these changes.
+    /// Applies these options to `spec`, and returns the changed mirror.
     fn over(&self, mut spec: MirrorSpec, unset: &[String]) -> MirrorSpec {
         if !self.from.is_empty() {
             // Kafka's `listeners` name a protocol before each address.

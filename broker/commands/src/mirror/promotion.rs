@@ -13,7 +13,7 @@ use crate::failure::Failure;
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Each promotion waits a few seconds for a quiet source, so the command explains only a longer wait.
 const SILENT_FOR: Duration = Duration::from_secs(6);
-/// For so long the cluster may fail to answer, as during an election.
+/// The cluster may fail to answer for this long, as during an election.
 const UNANSWERED_FOR: Duration = Duration::from_secs(30);
 
 /// Promotes a mirror.
@@ -49,7 +49,7 @@ fn wait(admin: &Admin, name: &str) -> Result<(), Failure> {
         if matches!(mirror.stage, MirrorStage::Running | MirrorStage::Paused) {
             return Err(Failure::said(format!("the promotion of mirror {name} was cancelled")));
         }
-        // The numbers change at each look.
+        // The numbers in the message change at each check, so they are not compared.
         let message = mirror.waits_for.replace(|letter: char| letter.is_ascii_digit(), "");
         if began.elapsed() >= SILENT_FOR && !message.is_empty() && message != said {
             say!("ringlog: waiting: {}", one_line(&mirror.waits_for));

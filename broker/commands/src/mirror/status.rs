@@ -1,4 +1,4 @@
-//! `ringlog mirror status`: how far the mirrors are.
+//! `ringlog mirror status`: the progress of the mirrors.
 
 use std::collections::BTreeMap;
 use std::io::Write;

@@ -162,7 +162,7 @@ fn open<'a>(client: &'a Client, group: &'a str, all: bool) -> Result<DeadLetters
     })
 }
 
-/// Ready after `time`. Its thread ends when the future is dropped.
+/// A future that is ready after `time`. Its thread ends when the future is dropped.
 fn timer(time: Duration) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let (ring, rung) = flume::bounded::<()>(0);

@@ -58,7 +58,7 @@ pub fn wait(admin: &Admin, reads: bool) -> Result<RemoteCheck, Failure> {
     }
 }
 
-/// The result for people.
+/// The result as human-readable lines.
 pub fn lines(found: &RemoteCheck, reads: bool) -> Vec<String> {
     let mut lines = Vec::from_iter(
         found.unknown.iter().map(|name| format!("not from Ringlog, and never deleted: {name}")),

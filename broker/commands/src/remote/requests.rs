@@ -47,8 +47,8 @@ pub fn say_notes(reply: &RemoteReply) {
     reply.notes.iter().for_each(|note| say!("note: {}", one_line(note)));
 }
 
-/// Repeats a request until the cluster that had the address has made no point for long enough. If it makes
-/// one, the error ends with `otherwise`.
+/// Repeats a request until the cluster that used the store's address before has written no restore point for
+/// long enough. If that cluster writes one, this fails with a message that includes `otherwise`.
 pub fn ask_when_silent(
     admin: &Admin,
     request: &RemoteRequest,

@@ -20,9 +20,9 @@ use crate::output::Output;
 use crate::topic::parse_setting;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// The time of a point may be so far ahead of this machine's clock.
+/// The time of a restore point may be this far ahead of this machine's clock.
 const CLOCKS_DIFFER_MS: i64 = 60_000;
-/// One missing journal is a fault in each of its partitions.
+/// At most this many faults are shown, because one missing journal is a fault in each of its partitions.
 const SHOWN_FAULTS: usize = 5;
 
 /// Bring back a topic or a whole cluster from the object store, with the same offsets
@@ -82,7 +82,7 @@ pub struct RestoreArgs {
     broker: BrokerAddress,
 }
 
-/// `now` is the latest of all times.
+/// Parses the time of `--at`. `now` becomes the latest possible time.
 fn parse_at(text: &str) -> Result<i64, String> {
     let text = text.trim().trim_start_matches("time:");
     let found =
@@ -90,7 +90,8 @@ fn parse_at(text: &str) -> Result<i64, String> {
     found.ok_or_else(|| "expected a time such as 2027-03-01T10:00Z, or 15m for so long ago".to_owned())
 }
 
-/// Refuses a time in the future: the newest point has the mistake that the operator wants to undo.
+/// Refuses a time in the future: it would select the newest point, which has the mistake that the operator
+/// wants to undo.
 fn check_past(at_ms: i64) -> Result<i64, Failure> {
     let now_ms = wall_clock_ms();
     if at_ms <= now_ms + CLOCKS_DIFFER_MS {
@@ -152,7 +153,7 @@ pub fn run(args: &RestoreArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A restore reads no old segment, so a drill also checks that they are there.
+/// A restore reads no old segment, so a drill also checks that the old segments exist.
 fn end_drill(admin: &Admin) -> Result<(), Failure> {
     let found = check::wait(admin, false)?;
     check::lines(&found, false).iter().for_each(|line| say!("{}", one_line(line)));
@@ -163,7 +164,7 @@ fn end_drill(admin: &Admin) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Waits until no restore goes on.
+/// Waits until no restore is running.
 fn wait(admin: &Admin) -> Result<(), Failure> {
     let style = ProgressStyle::with_template("{bar:40} {pos}/{len} partitions restored").expect("a template");
     let (bar, mut said) = (ProgressBar::new(0).with_style(style), Vec::new());

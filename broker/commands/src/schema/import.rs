@@ -51,11 +51,11 @@ type Place = (String, i64);
 struct Export {
     versions: BTreeMap<Place, Value>,
     deleted: BTreeSet<Place>,
-    /// By their paths.
+    /// The configurations, by their paths.
     configs: BTreeMap<String, Value>,
     /// The modes of read-only subjects, by their paths.
     modes: BTreeMap<String, Value>,
-    /// The highest id that it has given, if that is higher than those of `versions`.
+    /// The highest id that the old registry has assigned, if that is higher than those of `versions`.
     deleted_id: Option<u64>,
 }
 
@@ -115,7 +115,7 @@ pub fn run(
     Ok(())
 }
 
-/// `None` for the status 404.
+/// Turns the status 404 into `None`.
 fn if_there<T>(answer: Result<T, Refused>) -> Result<Option<T>, Refused> {
     match answer {
         Err(Refused { status: Some(404), .. }) => Ok(None),

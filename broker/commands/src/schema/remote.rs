@@ -36,7 +36,7 @@ pub struct Remote {
 pub struct Refused {
     /// `None`: no registry has answered.
     pub status: Option<u16>,
-    /// For people.
+    /// The message for the user.
     pub why: String,
 }
 
@@ -68,7 +68,7 @@ fn split_login(url: &str) -> Option<(String, Option<String>)> {
 }
 
 impl Remote {
-    /// Sends nothing yet. With `https`, it trusts the CAs of the system.
+    /// Creates a client, and sends nothing yet. With `https`, the client trusts the CAs of the system.
     pub fn at(url: &str) -> Result<Remote, Failure> {
         // The text may have a password, so the message does not repeat it.
         let wrong = || {

@@ -21,14 +21,14 @@ enum Shown {
     Seconds,
     Rate,
     BytesRate,
-    /// Seconds a second.
+    /// The busy time, in seconds per second.
     Busy,
 }
 
 /// The title, the key in a broker's row, and how it is shown.
 type Column = (&'static str, &'static str, Shown);
 
-/// The names come first. Rows are sorted by the first figure.
+/// The columns of a view. The names come first. Rows are sorted by the first figure.
 fn columns(view: View) -> &'static [Column] {
     const NODE: Column = ("NODE", "node", Name);
     const TOPIC: Column = ("TOPIC", "topic", Name);
@@ -76,7 +76,7 @@ pub struct Table {
     alarms: Vec<String>,
     /// Names and figures. `None`: the figure is not known.
     rows: Vec<(Vec<Value>, Vec<Option<f64>>)>,
-    /// The place of a figure.
+    /// The index of the figure by which the rows are sorted.
     sorted_by: usize,
 }
 
@@ -162,7 +162,7 @@ impl Table {
         self
     }
 
-    /// For programs.
+    /// The table as JSON.
     pub fn to_json(&self) -> Value {
         let (named, figures) = self.columns();
         let row = |(names, values): &(Vec<Value>, Vec<Option<f64>>)| -> Map<String, Value> {
@@ -177,7 +177,8 @@ impl Table {
         json!({ "view": self.view, "nodes": self.nodes, "alarms": self.alarms, "rows": Vec::from_iter(self.rows.iter().map(row)) })
     }
 
-    /// For people. With the columns and rows of a screen, long names are cut off, and the last rows left out.
+    /// The table as lines of text. With the columns and rows of a screen, long names are cut off, and the
+    /// last rows left out.
     pub fn lines(&self, screen: Option<(usize, usize)>) -> Vec<String> {
         let (width, height) = screen.unwrap_or((usize::MAX, usize::MAX));
         let nodes = joined(&self.nodes, ", ");
@@ -203,7 +204,7 @@ impl Table {
         }
         let widest =
             |place: usize| cells.iter().map(|row| measure_text_width(&row[place])).max().unwrap_or(0);
-        // Figures have a least width, so that the columns do not jump.
+        // Figures have a minimum width, so that the columns do not jump.
         let mut widths: Vec<usize> =
             (0..cells[0].len()).map(|at| widest(at).max(if at < named.len() { 0 } else { 8 })).collect();
         while widths.iter().sum::<usize>() + 2 * (widths.len() - 1) > width

@@ -11,7 +11,7 @@ use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetwinsize, tcsetattr,
 };
 
-/// The other screen, no cursor, and no wrapping of long lines; and back.
+/// Switches to the alternate screen, hides the cursor, and turns line wrapping off. `LEAVE` undoes that.
 const ENTER: &[u8] = b"\x1b[?1049h\x1b[?25l\x1b[?7l";
 const LEAVE: &[u8] = b"\x1b[?7h\x1b[?25h\x1b[?1049l";
 
@@ -31,7 +31,7 @@ impl<F: AsFd> RawMode<F> {
         let before = tcgetattr(&terminal)?;
         let mut raw = before.clone();
         raw.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
-        // A read waits for a tenth of a second. Ctrl-Z would leave the shell on this screen.
+        // A read waits for a tenth of a second. Ctrl-Z is disabled: it would leave the shell on this screen.
         for (code, value) in
             [(SpecialCodeIndex::VMIN, 0), (SpecialCodeIndex::VTIME, 1), (SpecialCodeIndex::VSUSP, 0)]
         {

@@ -209,7 +209,7 @@ pub fn run(args: &TopicArgs, delete_offline: fn(&Path, &str) -> Result<(), Failu
                     .map_err(|error| refusal(&admin, name, set, error))?;
                 settings::warn_without_effect(&admin, name, set);
             }
-            // Last, because partitions cannot be removed again if a setting is refused.
+            // Partitions are added last, because they cannot be removed again if a setting is refused.
             if let Some(partitions) = partitions {
                 block_on(admin.add_partitions(name, *partitions)).map_err(failed)?;
                 settings::warn_about_key_order(&admin, name);

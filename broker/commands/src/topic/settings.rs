@@ -1,4 +1,4 @@
-//! Warnings about topic settings that will not do what they say.
+//! Warnings about topic settings that will not have the expected effect.
 
 use ringlog_broker_base::metadata::remote_config::{ENABLE, LOCAL_BYTES, LOCAL_MS, is_of_store};
 use ringlog_broker_base::metadata::topic_config::{check_new, has_no_effect};
@@ -72,7 +72,8 @@ pub fn warn_without_effect(admin: &Admin, topic: &str, settings: &[(String, Stri
     }
 }
 
-/// More partitions move keys. The groups that the user may not describe are left out.
+/// Warns of queues that keep the order of keys, because new partitions move keys. The groups that the user
+/// may not describe are left out.
 pub fn warn_about_key_order(admin: &Admin, topic: &str) {
     let has_order = |group: &&String| {
         let settings = block_on(admin.queue_settings(group)).unwrap_or_default();
