@@ -19,8 +19,8 @@ use crate::reader::Reader;
 
 /// How long records are sent one at a time.
 const SINGLES_FOR: Duration = Duration::from_secs(3);
-/// After so many bytes, the demo waits until everything is received, so that it needs no memory for the whole
-/// input.
+/// After this many bytes, the demo waits until everything is received, so that it needs no memory for the
+/// whole input.
 const ROUND_BYTES: usize = 256 << 20;
 
 /// Returns the next line of the input, `None` at its end, or the message of an error.
@@ -33,18 +33,18 @@ pub struct Throughput {
     pub records: u64,
     /// The bytes of their values.
     pub bytes: usize,
-    /// From the first send to the last ack.
+    /// The time from the first send to the last ack.
     pub acked_after: Duration,
-    /// From the first send until the last record was received.
+    /// The time from the first send until the last record was received.
     pub received_after: Duration,
 }
 
 /// The times of the records that were sent one at a time.
 #[derive(Default)]
 pub struct Latencies {
-    /// From each send to its ack.
+    /// The time from each send to its ack.
     pub acks: Vec<Duration>,
-    /// From each send until the subscriber had the record.
+    /// The time from each send until the subscriber had the record.
     pub deliveries: Vec<Duration>,
 }
 
