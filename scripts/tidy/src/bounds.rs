@@ -5,7 +5,8 @@ use crate::tree::Tree;
 
 /// The folders with a `limits.rs`.
 const FOLDERS: &[&str] = &["broker/", "storage/"];
-/// Constants that have the name of a limit and are none. Rows may leave this list, but no new ones may come.
+/// Constants that are named like a limit but are not limits. Rows may leave this list, but no new ones may
+/// come.
 const ACCEPTED: &[(&str, &str)] = &[
     // The position of a field.
     ("storage/src/format/index.rs", "MAX_TIMESTAMP"),

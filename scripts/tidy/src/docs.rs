@@ -27,7 +27,8 @@ pub fn check(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// Finds rows for messages that no program has any more. Kafka's clients have theirs in capital letters.
+/// Finds rows whose message is not in any source file. Messages in capital letters come from Kafka's clients,
+/// and are skipped.
 fn unknown_messages(tree: &Tree) -> impl Iterator<Item = String> {
     let rows = tree.text(TROUBLESHOOTING).unwrap_or_default().lines().filter(|line| line.starts_with("| `"));
     let messages = rows.flat_map(|row| backticked(row.split('|').nth(1).unwrap_or_default()));

@@ -32,7 +32,7 @@ pub fn check(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// `alternative` is not about the native protocol.
+/// Whether a word of the line begins with `start`. So `alternative` does not match `native`.
 fn has_word_that_begins(line: &str, start: &str) -> bool {
     line.split(|letter: char| !letter.is_alphanumeric()).any(|word| word.starts_with(start))
 }

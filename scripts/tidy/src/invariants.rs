@@ -42,7 +42,7 @@ fn test_names(text: &str) -> impl Iterator<Item = &str> {
     text.split("#[test]").skip(1).filter_map(|rest| rest.split_once("fn ")?.1.split('(').next())
 }
 
-/// Asserts in tests and comments do not count, and neither do those that a release leaves out.
+/// Whether the text has an assert. Asserts in tests and comments do not count, and neither do debug asserts.
 fn has_assert(text: &str) -> bool {
     let code = text.split("#[cfg(test)]\nmod ").next().unwrap_or_default();
     let mut words =

@@ -3,7 +3,7 @@
 
 use crate::tree::Tree;
 
-/// These help tests and know no crate of the product, so every crate may use them.
+/// These test helpers depend on no crate of the product, so every crate may use them.
 const FOR_TESTS: &[&str] = &["ringlog-credentials", "ringlog-depth", "ringlog-fuzz", "ringlog-processes"];
 
 /// The simulated machines. The tests of every crate may use them, but no library of the product.
@@ -75,7 +75,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("broker/kafka/connection", "ringlog-broker-kafka-connection", &[BASE, ENGINE]),
     ("broker/kafka", "ringlog-broker-kafka", &[BASE, ENGINE, "ringlog-broker-kafka-connection"]),
     ("broker/gateway", GATEWAY, &[BASE, ENGINE, "ringlog-client"]),
-    // Without `ENGINE`, it reaches records only as a client.
+    // Without `ENGINE`, the HTTP crate reaches records only as a client.
     ("broker/http", HTTP, &[BASE, "ringlog-schemas", "ringlog-client"]),
     (
         "broker/admin",

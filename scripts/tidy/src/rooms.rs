@@ -5,7 +5,7 @@
 use crate::imports;
 use crate::tree::Tree;
 
-/// The lowest floor first. Files outside of folders have their own name here.
+/// The layers (floors) of folders, the lowest first. Files outside of folders have their own name here.
 const FLOORS: &[&[&str]] = &[
     // broker/base
     &["limits"],
@@ -70,7 +70,7 @@ const OUTSIDE: &[(&[&str], Rooms, &str)] = &[
 const ONE_MODULE: &[(&str, &str, &str)] =
     &[("cli", "ringlog_broker_http", "describe"), ("commands", "ringlog_broker_http", "describe")];
 
-/// Some folders.
+/// A set of folders.
 enum Rooms {
     Only(&'static [&'static str]),
     AllBut(&'static [&'static str]),
