@@ -20,7 +20,8 @@ pub struct SessionProbe {
 impl SessionProbe {
     /// Creates a session and completes its handshake.
     ///
-    /// # Panics If the session refuses a valid `Welcome`.
+    /// # Panics
+    /// If the session refuses a valid `Welcome`.
     #[allow(clippy::new_without_default, reason = "there is nothing that a default would mean")]
     pub fn new() -> SessionProbe {
         let now = crate::platform::now();
@@ -57,7 +58,8 @@ impl SessionProbe {
 
     /// Handles bytes from a broker, and returns the number of events they caused.
     ///
-    /// # Panics If the bytes break the protocol.
+    /// # Panics
+    /// If the bytes break the protocol.
     pub fn receive(&mut self, bytes: &[u8]) -> usize {
         self.session.receive(self.now, bytes).expect("good frames");
         std::iter::from_fn(|| self.session.next_event()).count()

@@ -40,7 +40,8 @@ pub enum EncodeError {
 
 /// Encodes a frame with a body of fixed size (`&()` for none) and no payload.
 ///
-/// # Panics If frames of this `kind` do not have a `T` as their body, which is a bug of the caller.
+/// # Panics
+/// If frames of this `kind` do not have a `T` as their body, which is a bug of the caller.
 pub fn encode<T: FixedBody>(kind: Kind, request: u32, handle: u32, flags: u8, body: &T) -> BytesMut {
     encode_with_payload(kind, request, handle, flags, body, 0)
 }
@@ -48,8 +49,9 @@ pub fn encode<T: FixedBody>(kind: Kind, request: u32, handle: u32, flags: u8, bo
 /// Encodes the header and the body of a frame. Its payload of `payload_len` bytes is sent after them, in
 /// slices of its own.
 ///
-/// # Panics If frames of this `kind` do not have a `T` as their body, or the payload is too large. Both are
-/// bugs of the caller.
+/// # Panics
+/// If frames of this `kind` do not have a `T` as their body, or the payload is too large. Both are bugs of
+/// the caller.
 pub fn encode_with_payload<T: FixedBody>(
     kind: Kind,
     request: u32,
@@ -65,7 +67,8 @@ pub fn encode_with_payload<T: FixedBody>(
 
 /// Like [`encode_with_payload`], but appends to a buffer that may already have other frames.
 ///
-/// # Panics Like [`encode_with_payload`].
+/// # Panics
+/// Like [`encode_with_payload`].
 // Callers pass a constant kind, so the compiler removes the checks after inlining.
 #[inline]
 pub fn encode_into<T: FixedBody>(
@@ -90,9 +93,11 @@ pub fn encode_into<T: FixedBody>(
 
 /// Encodes a frame with a body of any size and no payload.
 ///
-/// # Errors [`EncodeError::BodyTooLarge`] if the body is too large for its kind.
+/// # Errors
+/// [`EncodeError::BodyTooLarge`] if the body is too large for its kind.
 ///
-/// # Panics If frames of this `kind` do not have a `T` as their body, which is a bug of the caller.
+/// # Panics
+/// If frames of this `kind` do not have a `T` as their body, which is a bug of the caller.
 pub fn try_encode<T: Body>(
     kind: Kind,
     request: u32,
@@ -105,7 +110,8 @@ pub fn try_encode<T: Body>(
 
 /// Encodes the header and the body of a `Jobs`. Its payload of `payload_len` bytes is sent after them.
 ///
-/// # Panics If it has more than [`MAX_JOBS`](crate::limits::MAX_JOBS) ranges, or the payload is too large.
+/// # Panics
+/// If it has more than [`MAX_JOBS`](crate::limits::MAX_JOBS) ranges, or the payload is too large.
 pub fn encode_jobs(worker: u32, jobs: &Jobs, payload_len: usize) -> BytesMut {
     assert!(payload_len <= Kind::Jobs.max_payload_bytes(), "{payload_len} payload bytes in a Jobs frame");
     encode_any(Kind::Jobs, (worker, 0, 0), jobs, payload_len).expect("the most ranges fit into a body")

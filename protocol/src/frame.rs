@@ -111,7 +111,8 @@ impl FrameHeader {
 
     /// The frame with this header. `bytes` must begin with the whole frame.
     ///
-    /// # Panics If there are too few bytes.
+    /// # Panics
+    /// If there are too few bytes.
     pub fn frame<'a>(&self, bytes: &'a [u8]) -> Frame<'a> {
         let (body, payload) = bytes[HEADER_BYTES..self.frame_len()].split_at(self.body_len());
         Frame { header: *self, body, payload }
@@ -154,8 +155,9 @@ pub struct Frame<'a> {
 impl<'a> Frame<'a> {
     /// Decodes and validates the body.
     ///
-    /// # Errors [`FrameError::WrongKind`] if frames of this kind do not have a `T` as their body.
-    /// [`FrameError::Body`] if the body is invalid.
+    /// # Errors
+    /// [`FrameError::WrongKind`] if frames of this kind do not have a `T` as their body. [`FrameError::Body`]
+    /// if the body is invalid.
     #[inline]
     pub fn message<T: Body>(&self) -> Result<T, FrameError> {
         crate::body::to_owned::<T>(self.header.kind, self.access::<T>()?)

@@ -21,7 +21,8 @@ impl FrameReader {
 
     /// Removes the first frame; `None` if it is incomplete.
     ///
-    /// # Errors If its header is invalid. The start of the next frame is not known then.
+    /// # Errors
+    /// If its header is invalid. The start of the next frame is not known then.
     pub fn pop(&mut self) -> Result<Option<OwnedFrame>, FrameError> {
         let Some((Frame { header, .. }, _)) = split_frame(&self.received)? else { return Ok(None) };
         self.received.advance(HEADER_BYTES);

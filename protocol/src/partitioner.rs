@@ -2,7 +2,8 @@
 
 /// The partition of a key: Kafka's `toPositive(murmur2(key)) % partitions`.
 ///
-/// # Panics If `partitions` is zero.
+/// # Panics
+/// If `partitions` is zero.
 pub fn partition_for_key(key: &[u8], partitions: u32) -> u32 {
     assert!(partitions > 0, "a topic has at least one partition");
     (murmur2(key) as u32 & 0x7fff_ffff) % partitions

@@ -20,7 +20,8 @@ static WAITING: Mutex<BTreeMap<String, Vec<flume::Sender<Found>>>> = Mutex::new(
 
 /// Returns the addresses of a host. In a simulation, returns the addresses from `SimNet::set_name`.
 ///
-/// # Errors If the name is not known, or no name server answers.
+/// # Errors
+/// If the name is not known, or no name server answers.
 #[boxed]
 pub async fn look_up(host: &str) -> io::Result<Vec<IpAddr>> {
     if let Ok(address) = host.parse() {

@@ -64,14 +64,16 @@ pub struct Api {
 impl Api {
     /// Starts the thread for the API.
     ///
-    /// # Errors If there is no room for a thread or its descriptors.
+    /// # Errors
+    /// If there is no room for a thread or its descriptors.
     pub fn start(registry: Registry) -> io::Result<Api> {
         Api::on_thread(THREADS[0], || (), routes::router(), registry)
     }
 
     /// Starts the thread for the console. It has a low priority, because a search can use a whole CPU.
     ///
-    /// # Errors If there is no room for a thread or its descriptors.
+    /// # Errors
+    /// If there is no room for a thread or its descriptors.
     pub fn start_console(registry: Registry) -> io::Result<Api> {
         Api::on_thread(THREADS[1], run_in_background, routes::console_router(), registry)
     }

@@ -135,7 +135,8 @@ impl Format {
 
     /// Writes one record. In text, `null` is printed for null values.
     ///
-    /// # Errors If `out` cannot be written.
+    /// # Errors
+    /// If `out` cannot be written.
     pub fn write(&self, out: &mut impl Write, record: &ConsumedRecord, null: &str) -> io::Result<()> {
         let Format::Text(pieces) = self else { return json::write(out, record) };
         let null = null.as_bytes();

@@ -29,7 +29,8 @@ impl<R: Read> Lines<R> {
 
     /// Returns the next line without its line feed; `None` at the end.
     ///
-    /// # Errors If the input cannot be read, or a line is too long.
+    /// # Errors
+    /// If the input cannot be read, or a line is too long.
     pub fn next_line(&mut self) -> io::Result<Option<Bytes>> {
         loop {
             if let Some(at) = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n') {

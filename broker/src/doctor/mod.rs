@@ -42,7 +42,8 @@ impl Report {
 
     /// Prints the report.
     ///
-    /// # Errors If `out` cannot be written.
+    /// # Errors
+    /// If `out` cannot be written.
     pub fn print(&self, out: &mut impl Write) -> io::Result<()> {
         self.lines.iter().try_for_each(|line| writeln!(out, "{line}"))
     }
@@ -100,14 +101,16 @@ pub fn run_for_node(config: &NodeConfig) -> Report {
 
 /// Checks who can reach a broker with these settings, and returns the warnings.
 ///
-/// # Errors If a new folder would be open to other machines.
+/// # Errors
+/// If a new folder would be open to other machines.
 pub fn refuse_if_open(config: &BrokerConfig) -> Result<Vec<Line>, Unfit> {
     refuse_if_node_is_open(&config.clone().into())
 }
 
 /// Checks who can reach a broker with settings of later versions, and returns the warnings.
 ///
-/// # Errors If a new folder would be open to other machines.
+/// # Errors
+/// If a new folder would be open to other machines.
 pub fn refuse_if_node_is_open(config: &NodeConfig) -> Result<Vec<Line>, Unfit> {
     let lines = security::lines(config).into_iter().chain(security::folder_line(&config.broker.data_dir));
     let (failures, warnings): (Vec<_>, _) =
@@ -117,7 +120,8 @@ pub fn refuse_if_node_is_open(config: &NodeConfig) -> Result<Vec<Line>, Unfit> {
 
 /// Makes only the checks that can fail, without the measurement.
 ///
-/// # Errors The failed checks, with the same messages as in [`run`].
+/// # Errors
+/// The failed checks, with the same messages as in [`run`].
 pub fn refuse_if_unfit(data_dir: &Path, io: Backend) -> Result<(), Unfit> {
     let lines = machine::lines(io, None).into_iter().chain(folder::lines(data_dir));
     let failures: Vec<Line> = lines.filter(|line| line.status == Status::Fail).collect();

@@ -67,7 +67,8 @@ impl Share {
     /// Shares `limit` descriptors. Half of those above the minimum are for clients, up to the maximum of
     /// connections; the rest are for the storage.
     ///
-    /// # Errors If the limit is below the minimum.
+    /// # Errors
+    /// If the limit is below the minimum.
     pub fn of(limit: usize, shards: usize, journal_files: usize) -> Result<Share, TooFewFiles> {
         Share::for_clients(limit, shards, journal_files, None)
     }

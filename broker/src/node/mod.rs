@@ -71,14 +71,16 @@ impl Node {
 
     /// Starts a node that reports each of its steps to `stage`.
     ///
-    /// # Errors As [`Node::start`].
+    /// # Errors
+    /// As [`Node::start`].
     pub fn start_watched(config: BrokerConfig, stage: Stage) -> Result<Node, StartError> {
         Node::start_with(config.into(), stage)
     }
 
     /// Starts a node with settings of later versions, such as further listeners.
     ///
-    /// # Errors As [`Node::start`].
+    /// # Errors
+    /// As [`Node::start`].
     pub fn start_with(mut all: NodeConfig, stage: Stage) -> Result<Node, StartError> {
         let config = all.broker.clone();
         if let Some(mount_point) = mount::missing_mount(&config.data_dir) {
@@ -147,7 +149,8 @@ impl Node {
     /// Runs until SIGTERM, SIGINT or SIGHUP, and then stops. Call [`signal::block_termination`] before
     /// [`Node::start`].
     ///
-    /// # Errors If the node did not stop cleanly.
+    /// # Errors
+    /// If the node did not stop cleanly.
     pub fn wait(self) -> Result<(), StopError> {
         while self.may_end && !signal::is_termination_pending() {
             if self.thread.is_finished() {
@@ -164,7 +167,8 @@ impl Node {
     /// Stops the node: accepts no more clients, finishes all commits, and writes everything into segments and
     /// checkpoints.
     ///
-    /// # Errors If the node did not stop cleanly.
+    /// # Errors
+    /// If the node did not stop cleanly.
     pub fn stop(self) -> Result<(), StopError> {
         let _ = self.stop.send_blocking(());
         match join(self.thread) {
@@ -185,7 +189,8 @@ fn join(thread: JoinHandle<Result<(), NodeError>>) -> Result<(), NodeError> {
 /// # Errors
 /// If the node cannot start, or does not stop cleanly.
 ///
-/// # Panics If the number of shards is zero or above the maximum.
+/// # Panics
+/// If the number of shards is zero or above the maximum.
 pub async fn serve(
     config: BrokerConfig,
     shards: usize,
@@ -200,7 +205,8 @@ pub async fn serve(
 /// # Errors
 /// If the node cannot start, or does not stop cleanly.
 ///
-/// # Panics If the number of shards is zero or above the maximum.
+/// # Panics
+/// If the number of shards is zero or above the maximum.
 pub async fn serve_with(
     config: NodeConfig,
     shards: usize,

@@ -24,7 +24,8 @@ use ringlog_storage::{Health, Store};
 
 /// Handles a message about the cluster.
 ///
-/// # Panics If the node belongs to no cluster.
+/// # Panics
+/// If the node belongs to no cluster.
 pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage) {
     let replicas = shard.replicas().expect("the node belongs to a cluster");
     match message {

@@ -43,7 +43,8 @@ pub enum OfflineError {
 /// Deletes a topic and its files in a data directory that no broker uses. The next start ignores the topic's
 /// entries in the journals.
 ///
-/// # Errors If a broker uses the folder, the topic does not exist, or the folder cannot be changed.
+/// # Errors
+/// If a broker uses the folder, the topic does not exist, or the folder cannot be changed.
 pub fn delete_topic(data_dir: &Path, name: &str) -> Result<(), OfflineError> {
     let (data_dir, name) = (data_dir.to_path_buf(), name.to_owned());
     ringlog_reactor::run(CoreConfig::default(), async move { delete(&data_dir, &name).await })?

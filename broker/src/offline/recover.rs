@@ -116,7 +116,8 @@ pub enum RemainingCopy {
 
 /// Examines a data directory that no broker uses. With `accepts_loss`, it becomes a cluster of its own.
 ///
-/// # Errors If a broker uses the folder, it belongs to no cluster, or it cannot be read.
+/// # Errors
+/// If a broker uses the folder, it belongs to no cluster, or it cannot be read.
 pub fn recover(data_dir: &Path, accepts_loss: bool) -> Result<Remains, RecoverError> {
     let data_dir = data_dir.to_path_buf();
     ringlog_reactor::run(CoreConfig::default(), async move { look(&data_dir, accepts_loss).await })?

@@ -43,7 +43,8 @@ fn read(path: &Path) -> Result<Vec<u8>, String> {
 
 /// The password in a file, with a warning if it begins or ends with a space.
 ///
-/// # Errors If the file cannot be read, or has not exactly one line.
+/// # Errors
+/// If the file cannot be read, or has not exactly one line.
 pub fn password_in(path: &Path) -> io::Result<String> {
     secret_in(path).inspect(|password| warn_of_spaces(password, path.display()))
 }

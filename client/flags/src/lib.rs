@@ -53,7 +53,8 @@ pub struct Addresses(pub Vec<String>);
 
 /// Splits a list. Hosts have neither spaces nor semicolons, so people also separate addresses by these.
 ///
-/// # Errors The first address that is not HOST:PORT.
+/// # Errors
+/// The first address that is not HOST:PORT.
 pub fn parse_addresses(text: &str) -> Result<Addresses, String> {
     let is_between = |letter: char| letter.is_whitespace() || [',', ';'].contains(&letter);
     let all: Vec<String> = text.split(is_between).filter(|one| !one.is_empty()).map(str::to_owned).collect();
@@ -73,7 +74,8 @@ impl BrokerFlags {
 
     /// Sets TLS and authentication from the files that the flags name.
     ///
-    /// # Errors Which file or flag is wrong.
+    /// # Errors
+    /// Which file or flag is wrong.
     pub fn apply(&self, builder: ClientBuilder) -> Result<ClientBuilder, String> {
         self.credentials.apply(builder)
     }

@@ -30,7 +30,8 @@ struct Line<'a> {
 
 /// The whole log.
 ///
-/// # Errors If a histogram of the result is corrupt.
+/// # Errors
+/// If a histogram of the result is corrupt.
 pub fn log(result: &RunResult) -> Result<Vec<u8>, ResultError> {
     let mut lines: Vec<Line<'_>> =
         result.phases.iter().flat_map(|phase| lines_of(phase, result.phases.len() > 1)).collect();

@@ -148,7 +148,8 @@ impl BatchBuilder {
 
     /// Takes the batch, uncompressed. The builder is then empty and can be used for the next one.
     ///
-    /// # Panics If there are no records, because a batch cannot be empty.
+    /// # Panics
+    /// If there are no records, because a batch cannot be empty.
     pub fn finish_plain(&mut self) -> Bytes {
         let plain: Result<Bytes, Infallible> = self.finish(Compression::None, |_| Ok(Vec::new()));
         match plain {
@@ -161,7 +162,8 @@ impl BatchBuilder {
     /// [`Compression::None`]. Records that do not get smaller are stored uncompressed, and the batch is
     /// marked as uncompressed. If `compress` fails, the batch stays in the builder.
     ///
-    /// # Panics If there are no records, because a batch cannot be empty.
+    /// # Panics
+    /// If there are no records, because a batch cannot be empty.
     pub fn finish<E>(
         &mut self,
         codec: Compression,

@@ -252,7 +252,8 @@ pub fn records_section(batch: &[u8]) -> &[u8] {
 /// Writes the fields that a broker assigns: the base offset and the leader epoch. The CRC does not cover
 /// them.
 ///
-/// # Panics If `batch` has no complete header.
+/// # Panics
+/// If `batch` has no complete header.
 pub fn patch(batch: &mut [u8], base_offset: i64, leader_epoch: i32) {
     assert!(batch.len() >= HEADER_BYTES, "only a batch with a header is patched");
     batch[BASE_OFFSET..BATCH_LENGTH].copy_from_slice(&base_offset.to_be_bytes());
@@ -263,7 +264,8 @@ pub fn patch(batch: &mut [u8], base_offset: i64, leader_epoch: i32) {
 /// must begin with the batch's header, with a valid CRC. The records are not read again: the CRC is linear,
 /// so the new value follows from the changed bytes alone.
 ///
-/// # Panics If `front` has no complete header.
+/// # Panics
+/// If `front` has no complete header.
 pub fn stamp(front: &mut [u8], header: &BatchHeader) {
     assert!(front.len() >= HEADER_BYTES, "only a batch with a header is stamped");
     let stated = u32::from_be_bytes(front[CRC..ATTRIBUTES].try_into().expect("four bytes"));

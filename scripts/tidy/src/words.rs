@@ -56,6 +56,9 @@ pub fn check(tree: &Tree) -> Vec<String> {
                     "{path}:{number}: a comment of {columns} columns, the limit is {MAX_COLUMNS}"
                 ));
             }
+            if line.contains("/// # Errors ") || line.contains("/// # Panics ") {
+                findings.push(format!("{path}:{number}: rustdoc shows this whole line as a heading"));
+            }
             findings.extend(banned_in(line).map(|words| format!("{path}:{number}: {words}")));
         }
         for (name, number, lines) in long_functions(text) {
@@ -127,6 +130,13 @@ mod tests {
         let wide = "x".repeat(MAX_COLUMNS);
         let text = format!("    // {wide}\n    let a = \"{wide}\";\n");
         assert_eq!(check(&Tree::of(&[("client/src/a.rs", &text)])).len(), 1);
+    }
+
+    #[test]
+    fn text_on_the_line_of_a_heading_is_found() {
+        let text = "/// # Errors If it fails.\n/// # Panics\n/// If it is empty.\n";
+        let findings = check(&Tree::of(&[("client/src/a.rs", text)]));
+        assert_eq!(findings, ["client/src/a.rs:1: rustdoc shows this whole line as a heading"]);
     }
 
     #[test]

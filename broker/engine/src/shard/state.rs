@@ -317,7 +317,8 @@ impl Shard {
 
     /// Takes part in the metadata quorum.
     ///
-    /// # Panics On any other shard than the controller's, and on a node without a cluster.
+    /// # Panics
+    /// On any other shard than the controller's, and on a node without a cluster.
     #[boxed]
     pub async fn join(&self, data_dir: PathBuf, join: JoinCluster) -> Rc<Quorum> {
         let JoinCluster { file, starts, info, damaged } = join;

@@ -127,7 +127,8 @@ impl<'de> Visitor<'de> for DataVisitor {
 
 /// Writes a record and a line feed.
 ///
-/// # Errors If `out` cannot be written.
+/// # Errors
+/// If `out` cannot be written.
 pub fn write(out: &mut impl Write, record: &ConsumedRecord) -> io::Result<()> {
     write_object(out, record)?;
     out.write_all(b"\n")
@@ -152,7 +153,8 @@ pub(crate) fn write_object(out: &mut impl Write, record: &ConsumedRecord) -> io:
 
 /// Parses a record. `on_timestamp` gets its timestamp, if it has one.
 ///
-/// # Errors A description of the problem.
+/// # Errors
+/// A description of the problem.
 pub fn read(line: &[u8], on_timestamp: fn(i64)) -> Result<Record, String> {
     // An array with the fields in their order would be accepted by serde too.
     if line.trim_ascii_start().first() != Some(&b'{') {

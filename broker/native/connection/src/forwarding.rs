@@ -68,7 +68,8 @@ impl Forwarding {
 
     /// Another core has handled a request.
     ///
-    /// # Panics If there is no such request.
+    /// # Panics
+    /// If there is no such request.
     #[inline]
     pub fn handled(&self, number: u64) {
         let handled = self.under_way.borrow_mut().remove(&number);

@@ -175,7 +175,8 @@ impl<'a> Receiver<'a> {
 
     /// Receives and executes requests until the client disconnects or the connection is closed.
     ///
-    /// # Errors If the client must be disconnected, or the socket fails.
+    /// # Errors
+    /// If the client must be disconnected, or the socket fails.
     pub async fn run(mut self) -> Result<(), Ending> {
         loop {
             match self.step()? {
