@@ -70,7 +70,7 @@ pub fn encode_with_payload<T: FixedBody>(
 /// # Panics
 /// Like [`encode_with_payload`].
 // Callers pass a constant kind, so the compiler removes the checks after inlining.
-#[inline]
+#[inline(always)]
 pub fn encode_into<T: FixedBody>(
     out: &mut BytesMut,
     kind: Kind,
