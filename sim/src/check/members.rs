@@ -48,7 +48,7 @@ fn one_reader(history: &History) -> Result<(), String> {
 /// With the classic protocol, a generation has only members that have asked to join it, and the others learn
 /// at once that a member has left.
 ///
-/// As in Kafka, a leave is stored only with the next generation. So the next coordinator does not know of it
+/// A leave is stored only with the next generation, as in Kafka. So the next coordinator does not know of it
 /// until the member's session ends. In a cluster, the coordinator may change at any time.
 fn places_are_lost(history: &History) -> Result<(), String> {
     let mut generations: BTreeMap<(&str, i32), &[String]> = BTreeMap::new();

@@ -35,7 +35,7 @@ pub async fn describe(call: &Call, asked: DescribeQuorumRequest) -> DescribeQuor
         Ok(allowed) => status::quorum(call.shard(), allowed).await,
         Err(denied) => return refused!(response, denied),
     };
-    // As in Kafka, only the metadata partition may be named. So the reply cannot repeat the nodes.
+    // Only the metadata partition may be named, as in Kafka. So the reply cannot repeat the nodes.
     let is_known = matches!(&asked.topics[..], [topic] if &*topic.topic_name.0 == METADATA_TOPIC
         && matches!(&topic.partitions[..], [partition] if partition.partition_index == 0));
     for topic in asked.topics {

@@ -116,7 +116,7 @@ impl Services {
             };
             self.read_to_end(&mut member).await?;
             if self.has_acls {
-                // The same member continues: a new one would hide a partition that it stopped reading.
+                // This member continues, because a new one would hide a partition that it stopped reading.
                 acls::deny_reading(self).await;
                 let allowing = spawn(acls::allow_all(self.clone()));
                 self.read_to_end(&mut member).await?;

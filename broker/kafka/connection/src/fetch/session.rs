@@ -142,7 +142,7 @@ impl FetchSession {
     }
 
     /// Ends a fetch after its reply. `has_records` yields for each partition whether the client gets records.
-    /// As in Kafka, partitions with records are read last next time, so that all have their turn.
+    /// Partitions with records are read last next time, as in Kafka, so that all have their turn.
     pub fn end(&mut self, mut has_records: impl Iterator<Item = bool>) {
         if self.id == 0 {
             if self.has_invalid_names || self.partitions.capacity() > KEPT {
