@@ -110,7 +110,7 @@ impl SimulatedCore {
         });
     }
 
-    /// Completes an operation that is due.
+    /// Tries an operation that is due. It stays in flight if it has to wait for its socket or a hung disk.
     pub fn complete(&self, key: Key) {
         self.visit(|| {
             self.core.driver().borrow_mut().due(key);

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// The longest duration that a command accepts. A year is enough for any wait, and fits into 64 bits as
-/// nanoseconds.
+/// The longest duration that `parse_duration` accepts. A year is enough for any wait, and fits into 64 bits
+/// as nanoseconds.
 const LONGEST_WAIT: Duration = Duration::from_secs(366 * DAY);
 const DAY: u64 = 86_400;
 

@@ -14,8 +14,9 @@ use super::header::{BatchHeader, Compression, PRODUCER_BITS, records_section, st
 use super::record::take_record;
 use crate::codec;
 
-/// A copy of a batch in which the largest timestamp, the attributes and the offset deltas are computed from
-/// the records. `limit` is the most bytes that the batch may have after decompression.
+/// A copy of a batch in which the largest timestamp and the offset deltas are computed from the records, and
+/// the attributes keep only the bits that a producer chooses.
+/// `limit` is the most bytes that the batch may have after decompression.
 ///
 /// # Errors
 /// If the batch is invalid for other reasons.

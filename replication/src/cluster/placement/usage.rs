@@ -21,11 +21,11 @@ use crate::quorum::voter::NodeId;
 
 /// A fair share, in the unit of all shares.
 const FAIR: i64 = 1_000_000;
-/// An amount is balanced if a node has more than this share, and is then lowered to [`EVEN`]. Without the gap
+/// A plan rebalances an amount if a node has more than this share, and lowers it to [`EVEN`]. Without the gap
 /// between the two limits, each small change of the load would move partitions.
 const UNEVEN: i64 = FAIR * 115 / 100;
 const EVEN: i64 = FAIR * 105 / 100;
-/// An amount is not balanced if its mean per node is below this limit. The first limit is in bytes, the
+/// No plan rebalances an amount whose mean per node is below this limit. The first limit is in bytes, the
 /// others are in bytes per second.
 const LEAST_MEAN: Amounts = [16 << 20, 64 << 10, 64 << 10];
 /// An amount of a partition is ignored if it is at most the mean of all partitions divided by this number.
@@ -77,7 +77,7 @@ pub struct Usage {
     pub disks: BTreeMap<NodeId, Disk>,
     /// The partitions that only move to leave a shared rack or machine.
     pub pinned: BTreeSet<PartitionId>,
-    /// For each amount, the share above which it has a cost. `None`: the amount is not balanced.
+    /// For each amount, the share above which it has a cost. `None`: no plan rebalances the amount.
     pub(super) bands: [Option<i64>; 3],
 }
 
