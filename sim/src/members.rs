@@ -198,7 +198,8 @@ pub async fn all_started(starts: Vec<Task<Result<(), String>>>) -> Result<(), St
     Ok(())
 }
 
-/// Ends a broker in a random way. Its host name stops resolving, as on a container platform.
+/// Ends a broker in a random way. In half of all cases its host name stops resolving, as on a container
+/// platform.
 ///
 /// # Errors
 /// If a normal stop fails.

@@ -16,7 +16,8 @@ const DEFAULT_RATE: f64 = 1000.0;
 /// The highest allowed rate. Above it, the time between two records is less than a nanosecond.
 const MAX_RATE: f64 = 1e9;
 const MAX_MEMBERS: u32 = 1024;
-/// The default of `--spin`: twice the time that a sleeping thread of a virtual machine needs to wake up.
+/// The default of `--spin` if there are more CPUs than threads: twice the time that a sleeping thread of a
+/// virtual machine needs to wake up.
 const SPIN: Duration = Duration::from_micros(100);
 
 /// The options that all runs have.

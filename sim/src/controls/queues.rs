@@ -12,7 +12,7 @@ fn tasks(history: &mut History) -> impl Iterator<Item = &mut Task> {
 /// The records, whether the queue has key order, and the dead letters.
 type End<'a> = (&'a mut Vec<Stored>, &'a mut bool, &'a mut Vec<(u32, i64)>);
 
-/// The fields of the first `Task::NoneLeft` event: the records, the key order and the dead letters.
+/// The fields of the first `Task::NoneLeft` event that has more than 12 records.
 fn end(history: &mut History) -> Option<End<'_>> {
     tasks(history).find_map(|task| match task {
         Task::NoneLeft { records, has_order, letters } if records.len() > 12 => {

@@ -14,7 +14,7 @@ use crate::plan::ROOMY_JOURNAL_FILE_BYTES;
 use crate::random::Rng;
 use crate::workloads::connect;
 
-/// The topic that fills the disk. It is not in the history.
+/// The topic whose deletion frees space on the full disk. It is not in the history.
 const BALLAST: &str = "ballast";
 /// A deleted topic is gone from a running broker's disk within this time.
 const FREED_WITHIN: Duration = Duration::from_secs(60);
@@ -82,7 +82,7 @@ fn take_free_space(node: &Scenario) {
     node.broker.host().disk().set_faults(DiskFaults { full_after_bytes: Some(0), ..DiskFaults::default() });
 }
 
-/// Writes records to fill the disk. Ends early if a record is not acknowledged soon.
+/// Writes records to the ballast topic. Ends early if a record is not acknowledged soon.
 async fn write_ballast(producer: &Producer, partitions: u32, records: u32) {
     for number in 0..records {
         let record = Record::new(vec![0; 1_500]).partition(number % partitions);
