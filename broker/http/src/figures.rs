@@ -198,7 +198,7 @@ pub struct Topic {
     pub records_in: f32,
     pub bytes_in: f32,
     pub bytes_out: f32,
-    /// The stored bytes, including all replicas.
+    /// The stored bytes. The replicas of followers count too.
     pub stored_bytes: u64,
     /// The seconds since the topic's last record. `None`: it had none since the start of the node.
     pub idle: Option<f32>,

@@ -203,7 +203,8 @@ pub fn peer_connections(all: &Snapshot, to: &mut Series<'_>) {
     sums.into_iter().for_each(|(node, count)| to.add(&[node], count));
 }
 
-/// Adds a series for each certificate file. `in_ms` gets the validity period of the one that expires first.
+/// Adds a series for each certificate file. `in_ms` gets the validity period of the certificate that expires
+/// first in that file.
 pub fn certificates(all: &Snapshot, to: &mut Series<'_>, in_ms: fn(i64, i64) -> i64) {
     let Some(secrets) = all.stage.security().map(|security| security.secrets()) else { return };
     secrets

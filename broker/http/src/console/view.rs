@@ -42,7 +42,7 @@ pub struct Records {
     pub progress: String,
     pub percent: Option<i64>,
     pub more: Link,
-    /// The search is not complete, so the script loads `more` automatically.
+    /// The page is not full and the limit for a search is not reached, so the script loads `more` by itself.
     pub is_unfinished: bool,
     /// The address of the records that arrive after these.
     pub newer: String,

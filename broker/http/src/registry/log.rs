@@ -45,7 +45,7 @@ pub struct View {
     pub state: State,
     /// The id of the topic. `None`: no topic was read.
     topic_id: Option<u64>,
-    /// The offset after the last record that was applied.
+    /// The offset after the part that was read. That part may end with markers or compacted records.
     next: i64,
 }
 
