@@ -24,7 +24,7 @@ pub enum Outcome {
     RetryAfter(u64),
     /// The record is dead.
     Reject,
-    /// The worker has not processed the record, so this delivery does not count.
+    /// The worker has not begun to process the record, so this delivery does not count.
     Unread,
     /// The worker needs the record for this many milliseconds from now on.
     Extend(u64),

@@ -31,8 +31,8 @@ pub fn describe(partition: &AllowedPartition<to::DescribeProducers>) -> Vec<Acti
     partition.log().producers()
 }
 
-/// Begins a new epoch of a named producer, which fences the producer that has the name now. It appends a
-/// transaction marker without any records, because the epoch of a marker counts from then on.
+/// Begins a new epoch of a named producer, which fences the producer that has the name now. It appends the
+/// abort marker of an empty transaction, because the epoch of a marker counts from then on.
 #[boxed]
 pub async fn begin_epoch(
     shard: &Shard,

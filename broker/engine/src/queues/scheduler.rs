@@ -246,7 +246,7 @@ impl Scheduler {
             let due_ms = due_ms(&record);
             let timestamp =
                 if due_ms < now_ms - LATE_MS || open.target == Target::Schedule { now_ms } else { due_ms };
-            // Drop the schedule headers of a record that is scheduled again. It gets new ones.
+            // Of the schedule headers, keep only the last due time. The id of this move replaces older ids.
             let is_own =
                 |header: &Header<'_>| ![DELIVER_AT, SCHEDULED].map(str::as_bytes).contains(&header.key);
             let own = record.headers.into_iter().filter(is_own);

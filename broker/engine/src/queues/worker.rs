@@ -49,7 +49,7 @@ pub struct Worker {
     turn: Notify,
     /// The version of the ACLs that allow the worker to use the group.
     checked: Cell<Option<u64>>,
-    /// The worker ends in an orderly way, so it has settled all records that it has processed.
+    /// The worker ends in an orderly way, so it has settled all records that it has begun to process.
     is_leaving: Cell<bool>,
     /// The offsets that the worker's last call still awaits from the object store.
     loading: Cell<Option<Range<i64>>>,
@@ -348,8 +348,8 @@ impl Worker {
         self.queue.when_stored(sink);
     }
 
-    /// Marks the end of the worker as orderly: the client has settled what it has processed, or may not
-    /// continue. So its last deliveries do not count.
+    /// Marks the end of the worker as orderly: the client has settled what it has begun to process, or may
+    /// not continue. So its last deliveries do not count.
     pub fn leave(&self) {
         self.is_leaving.set(true);
     }
