@@ -1,10 +1,15 @@
 //! The data at the start of every record. With it, the receiver knows who sent the record and when it was
 //! due, and can check that it is not corrupt.
 //!
-//! | bytes | content | |---|---| | 0–3 | magic | | 4–7 | CRC-32C of all bytes from 8 on, including the
-//! payload | | 8–15 | run | | 16–19 | producer | | 20–23 | partition to which it was sent | | 24–31 |
-//! sequence, from 0 for each producer and partition | | 32–39 | when it was due, `CLOCK_MONOTONIC` in
-//! nanoseconds |
+//! | bytes | content |
+//! |---|---|
+//! | 0–3 | magic |
+//! | 4–7 | CRC-32C of all bytes from 8 on, including the payload |
+//! | 8–15 | run |
+//! | 16–19 | producer |
+//! | 20–23 | partition to which it was sent |
+//! | 24–31 | sequence, from 0 for each producer and partition |
+//! | 32–39 | when it was due, `CLOCK_MONOTONIC` in nanoseconds |
 //!
 //! All numbers are little-endian.
 
