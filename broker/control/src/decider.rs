@@ -28,7 +28,7 @@ pub enum Decider<'a> {
 impl Decider<'_> {
     /// Waits until this node has the changes that any node has confirmed, if there is a quorum.
     #[boxed]
-    pub async fn catch_up(self) {
+    pub async fn catch_up(&self) {
         if let Decider::Cluster(quorum) = self {
             quorum.catch_up().await;
         }
@@ -43,7 +43,7 @@ impl Decider<'_> {
     }
 
     #[boxed]
-    pub async fn create_topics(self, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
+    pub async fn create_topics(&self, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
         match self {
             Decider::Alone(controller) => controller.create(requests).await,
             Decider::Cluster(quorum) => quorum.create_topics(requests).await,
@@ -51,7 +51,7 @@ impl Decider<'_> {
     }
 
     #[boxed]
-    pub async fn alter_topics(self, wanted: &[Alteration]) -> Vec<Result<(), TopicError>> {
+    pub async fn alter_topics(&self, wanted: &[Alteration]) -> Vec<Result<(), TopicError>> {
         match self {
             Decider::Alone(controller) => controller.alter(wanted).await,
             Decider::Cluster(quorum) => {
@@ -61,7 +61,7 @@ impl Decider<'_> {
     }
 
     #[boxed]
-    pub async fn grow_topics(self, wanted: &[Growth]) -> Vec<Result<(), TopicError>> {
+    pub async fn grow_topics(&self, wanted: &[Growth]) -> Vec<Result<(), TopicError>> {
         match self {
             Decider::Alone(controller) => controller.grow(wanted).await,
             Decider::Cluster(quorum) => quorum.grow_topics(wanted).await,
@@ -69,7 +69,7 @@ impl Decider<'_> {
     }
 
     #[boxed]
-    pub async fn delete_topics(self, names: &[String]) -> Vec<Result<(), TopicError>> {
+    pub async fn delete_topics(&self, names: &[String]) -> Vec<Result<(), TopicError>> {
         match self {
             Decider::Alone(controller) => controller.delete(names).await,
             Decider::Cluster(quorum) => quorum.delete_topics(names).await,
@@ -90,7 +90,7 @@ impl Decider<'_> {
 
     /// Gives each partition of a topic these logs, unless it has them.
     #[boxed]
-    pub async fn add_logs(self, topic: u64, logs: Logs) -> Result<(), TopicError> {
+    pub async fn add_logs(&self, topic: u64, logs: Logs) -> Result<(), TopicError> {
         match self {
             Decider::Alone(controller) => controller.add_logs(topic, logs).await,
             Decider::Cluster(quorum) => quorum.add_logs(topic, logs).await,
@@ -117,7 +117,7 @@ impl Decider<'_> {
 
     /// Whether the cluster has a feature level, or gets it now. A node that is alone has all.
     #[boxed]
-    pub async fn reaches_level(self, level: levels::Level) -> bool {
+    pub async fn reaches_level(&self, level: levels::Level) -> bool {
         match self {
             Decider::Alone(_) => true,
             Decider::Cluster(quorum) => quorum.reaches_level(level).await,
@@ -126,7 +126,7 @@ impl Decider<'_> {
 
     /// Changes entries in the settings of the cluster, without a check.
     #[boxed]
-    pub async fn change_entries(self, changes: SettingChanges) -> Result<(), TopicError> {
+    pub async fn change_entries(&self, changes: SettingChanges) -> Result<(), TopicError> {
         match self {
             Decider::Alone(controller) => controller.change_settings(&[], &changes).await.map(drop),
             Decider::Cluster(quorum) => {
@@ -139,7 +139,7 @@ impl Decider<'_> {
     /// keys of `seen` have other values now.
     #[boxed]
     pub async fn replace_entries(
-        self,
+        &self,
         seen: SettingChanges,
         changes: SettingChanges,
     ) -> Result<bool, TopicError> {
@@ -170,7 +170,7 @@ impl Decider<'_> {
     }
 
     #[boxed]
-    pub async fn change_access(self, changes: &[Change]) -> Result<(), TopicError> {
+    pub async fn change_access(&self, changes: &[Change]) -> Result<(), TopicError> {
         match self {
             Decider::Alone(controller) => controller.change_access(&AccessChanges(changes.to_vec())).await,
             Decider::Cluster(quorum) => {

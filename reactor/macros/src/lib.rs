@@ -56,21 +56,15 @@ fn expand(mut function: ItemFn, bounds: &Bounds) -> syn::Result<ItemFn> {
             "expected an async fn without type parameters",
         ));
     }
-    let mut output: Type = match &signature.output {
+    let output: Type = match &signature.output {
         ReturnType::Default => parse_quote!(()),
         ReturnType::Type(_, output) => (**output).clone(),
     };
-    Output(inputs.lifetimes.first()).visit_type_mut(&mut output);
 
-    // The future borrows all arguments, so each of them must live as long as the future.
+    // The future borrows all arguments. Elided lifetimes need no bound, because `Inputs` has named them
+    // `'future`. With a bound, the compiler would prove each trait again in each function, above all `Send`.
     signature.generics.lifetimes_mut().for_each(|named| named.bounds.push(parse_quote!('future)));
-    for lifetime in &inputs.lifetimes {
-        signature.generics.params.push(parse_quote!(#lifetime: 'future));
-    }
     signature.generics.params.push(parse_quote!('future));
-    if signature.receiver().is_some() {
-        signature.generics.make_where_clause().predicates.push(parse_quote!(Self: 'future));
-    }
     let bound = bounds.iter();
     signature.output = parse_quote! {
         -> ::core::pin::Pin<::std::boxed::Box<dyn ::core::future::Future<Output = #output> #(+ #bound)* + 'future>>
@@ -104,10 +98,10 @@ fn expand(mut function: ItemFn, bounds: &Bounds) -> syn::Result<ItemFn> {
     Ok(function)
 }
 
-/// Gives a name to each elided lifetime of the arguments.
+/// Names the elided lifetimes of the arguments `'future`. Those behind a reference stay, since they outlive it.
 #[derive(Default)]
 struct Inputs {
-    lifetimes: Vec<Lifetime>,
+    is_behind_reference: bool,
     has_impl_trait: bool,
 }
 
@@ -120,14 +114,15 @@ impl VisitMut for Inputs {
     }
 
     fn visit_type_reference_mut(&mut self, reference: &mut syn::TypeReference) {
-        reference.lifetime.get_or_insert(parse_quote!('_));
-        visit_mut::visit_type_reference_mut(self, reference);
+        self.visit_lifetime_mut(reference.lifetime.get_or_insert(parse_quote!('_)));
+        let outer = std::mem::replace(&mut self.is_behind_reference, true);
+        self.visit_type_mut(&mut reference.elem);
+        self.is_behind_reference = outer;
     }
 
     fn visit_lifetime_mut(&mut self, lifetime: &mut Lifetime) {
-        if lifetime.ident == "_" {
-            lifetime.ident = format_ident!("borrow_{}", self.lifetimes.len());
-            self.lifetimes.push(lifetime.clone());
+        if lifetime.ident == "_" && !self.is_behind_reference {
+            *lifetime = parse_quote!('future);
         }
     }
 
@@ -139,20 +134,4 @@ impl VisitMut for Inputs {
     fn visit_parenthesized_generic_arguments_mut(&mut self, _: &mut syn::ParenthesizedGenericArguments) {}
 
     fn visit_type_fn_ptr_mut(&mut self, _: &mut syn::TypeFnPtr) {}
-}
-
-/// Replaces each elided lifetime of the result with that of `self`, or of the only borrowed argument.
-struct Output<'a>(Option<&'a Lifetime>);
-
-impl VisitMut for Output<'_> {
-    fn visit_type_reference_mut(&mut self, reference: &mut syn::TypeReference) {
-        reference.lifetime.get_or_insert(parse_quote!('_));
-        visit_mut::visit_type_reference_mut(self, reference);
-    }
-
-    fn visit_lifetime_mut(&mut self, lifetime: &mut Lifetime) {
-        if let Some(first) = self.0.filter(|_| lifetime.ident == "_") {
-            lifetime.clone_from(first);
-        }
-    }
 }

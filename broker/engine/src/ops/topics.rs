@@ -295,7 +295,8 @@ pub async fn grow_all(
     let checked: Vec<_> = wanted.iter().map(|one| check_growth(shard, one)).collect();
     let valid = valid(wanted, &checked);
     let added = |one: &Growth| (one.name.clone(), one.partitions - partitions_of(shard, &one.name));
-    let grow = shard.decider().grow_topics(&valid);
+    let decider = shard.decider();
+    let grow = decider.grow_topics(&valid);
     merge(checked, mutate(shard, caller, ("alter", valid.iter().map(added).collect()), grow).await)
 }
 
@@ -308,7 +309,8 @@ pub async fn delete_all(
 ) -> Vec<Result<(), TopicError>> {
     let names = &Vec::from_iter(names.into_iter().map(Allowed::into_inner));
     let topics = names.iter().map(|name| (name.clone(), partitions_of(shard, name))).collect();
-    let delete = shard.decider().delete_topics(names);
+    let decider = shard.decider();
+    let delete = decider.delete_topics(names);
     mutate(shard, caller, ("delete", topics), delete).await
 }
 
