@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use ringlog_replication::levels::NEWEST;
 
 /// Whether this is the build of `cargo run`, which optimizes only the path of a record.
-pub const IS_QUICK_BUILD: bool = cfg!(debug_assertions);
+pub const IS_QUICK_BUILD: bool = ringlog_macros::is_quick_build!();
 /// How to get the build for production.
 pub const INSTALL: &str = "cargo install --locked --path broker";
 

@@ -9,6 +9,15 @@ use syn::{
     Attribute, FnArg, ItemFn, Lifetime, ReturnType, Type, TypeParamBound, parse_macro_input, parse_quote,
 };
 
+/// The quick build has debug assertions only in this crate. In other crates they would take time to compile.
+const IS_QUICK_BUILD: bool = cfg!(debug_assertions);
+
+/// Expands to `true` in the quick build, and to `false` in a release.
+#[proc_macro]
+pub fn is_quick_build(_: TokenStream) -> TokenStream {
+    IS_QUICK_BUILD.into_token_stream().into()
+}
+
 /// Compiles the future of an `async fn` once, in its own crate, and returns it in a box.
 ///
 /// Without this attribute, each crate that awaits the function compiles it again, with all that it awaits. A
@@ -22,14 +31,13 @@ pub fn boxed(bounds: TokenStream, function: TokenStream) -> TokenStream {
     boxed_with(parse_quote!(#[inline(never)]), bounds, function)
 }
 
-/// As [`macro@boxed`] in a release. In a debug build, the crates that call the function compile it.
+/// As [`macro@boxed`] in a release. In the quick build, the crates that call the function compile it.
 ///
 /// This is for the cold code of crates that the quick build optimizes. Their callers are not optimized, and
 /// compile it in a tenth of the time. An application compiles only those of the functions that it uses.
 #[proc_macro_attribute]
 pub fn boxed_lazily(bounds: TokenStream, function: TokenStream) -> TokenStream {
-    let inline =
-        if cfg!(debug_assertions) { parse_quote!(#[inline]) } else { parse_quote!(#[inline(never)]) };
+    let inline = if IS_QUICK_BUILD { parse_quote!(#[inline]) } else { parse_quote!(#[inline(never)]) };
     boxed_with(inline, bounds, function)
 }
 
