@@ -6,10 +6,11 @@
 pub(crate) use ringlog_portable::{
     Latencies, boxed_lazily, cold, mailbox, oneshot,
     system::{Instant, marks, now, random_u64, wall_clock_ms},
+    threads,
 };
 #[cfg(all(target_os = "linux", not(ringlog_portable)))]
 pub(crate) use ringlog_reactor::{
-    Instant, Latencies, boxed_lazily, cold, mailbox, marks, now, oneshot, process_id, random_u64,
+    Instant, Latencies, boxed_lazily, cold, mailbox, marks, now, oneshot, process_id, random_u64, threads,
     wall_clock_ms,
 };
 #[cfg(any(not(target_os = "linux"), ringlog_portable))]

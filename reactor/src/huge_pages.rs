@@ -16,11 +16,11 @@
 use std::cell::RefCell;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
-use std::{fs, mem, thread};
+use std::{fs, mem};
 
 use bytes::Bytes;
 
-use crate::affinity;
+use crate::{affinity, threads};
 
 /// The size of a huge page on x86-64, and on arm64 with pages of 4 KiB. With larger pages, the kernel refuses
 /// these ranges.
@@ -86,7 +86,7 @@ fn start_collapser() -> Option<flume::Sender<Vec<usize>>> {
             pages.into_iter().for_each(collapse);
         }
     };
-    thread::Builder::new().name("huge-pages".to_owned()).spawn(work).ok().map(|_| sender)
+    threads::start("huge-pages", work).ok().map(|()| sender)
 }
 
 /// Whether transparent huge pages are enabled. `MADV_COLLAPSE` itself ignores that setting.

@@ -89,7 +89,7 @@ pub use executor::{Task, spawn, yield_now};
 pub use names::look_up;
 pub use notify::{Notified, Notify};
 pub use process::process_id;
-pub use ringlog_portable::{Latencies, boxed, boxed_lazily, cold, mailbox, oneshot};
+pub use ringlog_portable::{Latencies, boxed, boxed_lazily, cold, mailbox, oneshot, threads};
 pub use runtime::{CoreConfig, CorePanic, CoreThread, WaitPolicy, activity, launch, run};
 pub use timer::{Elapsed, Sleep, Watchdog, sleep, sleep_until, timeout};
 pub use workers::{Workers, run_in_background};

@@ -1,8 +1,6 @@
 //! Memory that was freed but is kept by the allocator.
 
-use std::thread;
-
-use crate::core;
+use crate::{core, threads};
 
 /// Returns freed memory to the system, if the C library supports it. Cores that allocate or free at that time
 /// have to wait, for a few milliseconds for each ten megabytes. Does nothing in a simulation, where many
@@ -18,7 +16,7 @@ pub fn give_back_freed() {
 pub fn give_back_freed_aside() {
     if !core::is_simulated() {
         // If no thread can start, the memory is returned the next time.
-        let _ = thread::Builder::new().name("freed-memory".to_owned()).spawn(trim);
+        let _ = threads::start("freed-memory", trim);
     }
 }
 

@@ -9,9 +9,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::{Mutex, PoisonError};
-use std::thread;
 
-use crate::{boxed, core};
+use crate::{boxed, core, threads};
 
 type Found = Result<Vec<IpAddr>, (io::ErrorKind, String)>;
 
@@ -45,8 +44,7 @@ fn ask(host: &str) -> io::Result<flume::Receiver<Found>> {
     callers.push(sender);
     if !is_sought {
         let name = host.to_owned();
-        let started = thread::Builder::new().name("ringlog-names".to_owned()).spawn(move || find(&name));
-        if let Err(error) = started {
+        if let Err(error) = threads::start("ringlog-names", move || find(&name)) {
             waiting.remove(host);
             return Err(error);
         }

@@ -18,7 +18,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use crate::lines::{LineQueue, unpoisoned};
-use crate::sys;
+use crate::{sys, threads};
 
 /// The longest wait for standard error, so that a stopped terminal or an unread pipe cannot block the
 /// process.
@@ -160,11 +160,8 @@ fn start_writer() -> io::Result<()> {
     // All signals are blocked, so that this thread never handles a signal meant for the threads that wait for
     // it.
     sys::with_signals_blocked(|| {
-        std::thread::Builder::new()
-            .name("stderr".to_owned())
-            .spawn(|| {
-                ERROR_LINES.write_all(|bytes| patiently(ERROR, libc::POLLOUT, || sys::write(ERROR, bytes)))
-            })
-            .map(drop)
+        threads::start("stderr", || {
+            ERROR_LINES.write_all(|bytes| patiently(ERROR, libc::POLLOUT, || sys::write(ERROR, bytes)))
+        })
     })
 }

@@ -18,7 +18,7 @@ use std::time::Duration;
 use crate::clock::random_u64;
 use crate::core;
 use crate::timer::sleep;
-use crate::{affinity, oneshot, sys};
+use crate::{affinity, oneshot, sys, threads};
 
 /// The most jobs in the queue. Further callers wait.
 const QUEUED: usize = 64;
@@ -81,9 +81,8 @@ impl Workers {
         let mut started = Ok(());
         for number in 0..(cpus / 2).clamp(1, self.most) {
             let receiver = receiver.clone();
-            let thread = std::thread::Builder::new().name(self.name.to_owned());
-            match thread.spawn(move || work_on(&receiver)) {
-                Ok(_) => {}
+            match threads::start(self.name, move || work_on(&receiver)) {
+                Ok(()) => {}
                 // If at least one thread has started, the group can work.
                 Err(_) if number > 0 => break,
                 Err(error) => started = Err(error),

@@ -12,7 +12,6 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::thread;
 use std::time::Duration;
 
 use litemap::LiteMap;
@@ -30,7 +29,7 @@ use super::shared::Shared;
 use crate::error::{AdminError, ConnectError, ErrorCode};
 use crate::limits::{BACKOFF_MAX, NEXT_BROKER_AFTER, SILENT_AFTER};
 use crate::platform::marks::reached;
-use crate::platform::{Instant, now, oneshot};
+use crate::platform::{Instant, now, oneshot, threads};
 
 pub(crate) struct Pool {
     pub runtime: Arc<Runtime>,
@@ -494,9 +493,8 @@ async fn resolve(name: &Arc<str>) -> Result<Vec<SocketAddr>, ConnectError> {
     let (sender, found) = oneshot::channel();
     let host = Arc::clone(name);
     let look_up = move || sender.send(host.to_socket_addrs().map(Vec::from_iter));
-    let started = thread::Builder::new().name("ringlog-resolver".into()).spawn(look_up);
-    let found = match started {
-        Ok(_) => found.await.unwrap_or_else(|| Err(io::ErrorKind::Other.into())),
+    let found = match threads::start("ringlog-resolver", look_up) {
+        Ok(()) => found.await.unwrap_or_else(|| Err(io::ErrorKind::Other.into())),
         Err(error) => Err(error),
     };
     found.map_err(|error| match error.kind() {

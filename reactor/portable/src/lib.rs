@@ -12,6 +12,7 @@ pub mod mailbox;
 pub mod oneshot;
 mod random;
 pub mod system;
+pub mod threads;
 
 pub use instant::{Clock, Instant};
 pub use latencies::Latencies;

@@ -4,7 +4,6 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::rc::Rc;
-use std::thread;
 
 use bytes::{Bytes, BytesMut};
 
@@ -12,7 +11,7 @@ use crate::buffer::DIRECT_ALIGN;
 use crate::descriptor::Descriptor;
 use crate::op::{Gather, Op, Operation};
 use crate::sys;
-use crate::{boxed, huge_pages};
+use crate::{boxed, huge_pages, threads};
 
 /// Options to open a file. All are off by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -276,7 +275,7 @@ impl File {
                 let file = sys::duplicate(self.descriptor.raw())?;
                 let (done, truncated) = crate::oneshot::channel();
                 let truncate = move || done.send(sys::truncate(file.as_raw_fd(), len));
-                thread::Builder::new().name("truncate".to_owned()).spawn(truncate)?;
+                threads::start("truncate", truncate)?;
                 truncated.await.ok_or_else(|| io::Error::other("the thread has ended"))?
             }
             result => result.map(drop),

@@ -8,6 +8,7 @@ use super::tasks::Tasks;
 use super::timers::Timers;
 use super::tokio::run_timers;
 use crate::error::ConnectError;
+use crate::platform::threads;
 
 /// These systems have no event loop, so the client's thread does all the work.
 #[derive(Debug)]
@@ -53,6 +54,6 @@ pub(crate) fn start(
         Err(error) => drop(report.send(error)),
     };
     // The thread ends by itself. After a panic the producers and consumers report that the client is closed.
-    std::thread::Builder::new().name("ringlog-client".into()).spawn(main).map_err(failed)?;
+    threads::start("ringlog-client", main).map_err(failed)?;
     started.recv().map_or(Ok(()), |error| Err(failed(error)))
 }

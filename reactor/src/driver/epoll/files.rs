@@ -6,7 +6,6 @@
 //! `RINGLOG_IO=epoll`.
 
 use std::sync::Arc;
-use std::thread;
 
 use libc::c_long;
 
@@ -15,6 +14,7 @@ use crate::driver::scratch::{STAT_MASK, Scratch};
 use crate::op::Op;
 use crate::shared::Shared;
 use crate::slab::Key;
+use crate::threads;
 
 /// The most file threads of a core. A thread is started when all others are busy, so that a commit does not
 /// wait for slow reads.
@@ -63,7 +63,7 @@ impl FileThreads {
                 core.alert();
             }
         };
-        self.threads += usize::from(thread::Builder::new().name("files".to_owned()).spawn(work).is_ok());
+        self.threads += usize::from(threads::start("files", work).is_ok());
     }
 
     pub(super) fn has_results(&self) -> bool {

@@ -13,7 +13,7 @@ use litemap::LiteMap;
 use rustix::thread::{CpuSet, sched_getaffinity};
 
 use super::epoll::{EVENTS_AT_ONCE, Epoll};
-use crate::platform::now;
+use crate::platform::{now, threads};
 use crate::wakes::background;
 
 /// The threads that take further clients. A thread ends only under this lock.
@@ -76,7 +76,7 @@ pub(super) fn seat(client: Arc<dyn Served>, sharing: Sharing) -> io::Result<Seat
         None => {
             let worker = Arc::new(Worker { epoll: Epoll::new()?, state: Mutex::default() });
             let running = Arc::clone(&worker);
-            thread::Builder::new().name("ringlog-client".into()).spawn(move || running.run(spin))?;
+            threads::start("ringlog-client", move || running.run(spin))?;
             shared.extend(origin.map(|origin| (origin, Arc::clone(&worker))));
             worker
         }
