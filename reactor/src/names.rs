@@ -10,12 +10,12 @@ use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::{Mutex, PoisonError};
 
-use crate::{boxed, core, threads};
+use crate::{boxed, core, oneshot, threads};
 
 type Found = Result<Vec<IpAddr>, (io::ErrorKind, String)>;
 
 /// The callers that wait for each name.
-static WAITING: Mutex<BTreeMap<String, Vec<flume::Sender<Found>>>> = Mutex::new(BTreeMap::new());
+static WAITING: Mutex<BTreeMap<String, Vec<oneshot::Sender<Found>>>> = Mutex::new(BTreeMap::new());
 
 /// Returns the addresses of a host. In a simulation, returns the addresses from `SimNet::set_name`.
 ///
@@ -30,17 +30,17 @@ pub async fn look_up(host: &str) -> io::Result<Vec<IpAddr>> {
     if let Some(found) = simulated.flatten() {
         return found.map(|address| vec![address]).ok_or_else(|| io::Error::other("the name is not known"));
     }
-    let found = ask(host)?.recv_async().await.map_err(io::Error::other)?;
+    let found = ask(host)?.await.ok_or_else(|| io::Error::other("the thread has ended"))?;
     found.map_err(|(kind, why)| io::Error::new(kind, why))
 }
 
 /// Lets a thread look for the name, unless one does already.
-fn ask(host: &str) -> io::Result<flume::Receiver<Found>> {
-    let (sender, receiver) = flume::bounded(1);
+fn ask(host: &str) -> io::Result<oneshot::Receiver<Found>> {
+    let (sender, receiver) = oneshot::channel();
     let mut waiting = WAITING.lock().unwrap_or_else(PoisonError::into_inner);
     let is_sought = waiting.contains_key(host);
     let callers = waiting.entry(host.to_owned()).or_default();
-    callers.retain(|caller| !caller.is_disconnected());
+    callers.retain(|caller| !caller.is_closed());
     callers.push(sender);
     if !is_sought {
         let name = host.to_owned();
@@ -60,7 +60,7 @@ fn find(name: &str) {
     let callers = WAITING.lock().unwrap_or_else(PoisonError::into_inner).remove(name);
     for caller in callers.expect("one thread looks for each name") {
         // A caller that has given up does not receive it.
-        let _ = caller.send(found.clone());
+        caller.send(found.clone());
     }
 }
 
@@ -75,11 +75,12 @@ mod tests {
         // A name with a zero byte fails at once, without a name server.
         const NAME: &str = "no\0name";
         // The test has the role of the thread. Its first caller has given up.
-        WAITING.lock().unwrap().insert(NAME.to_owned(), vec![flume::bounded(1).0]);
+        WAITING.lock().unwrap().insert(NAME.to_owned(), vec![oneshot::channel().0]);
         drop(ask(NAME).unwrap());
-        let callers = [ask(NAME).unwrap(), ask(NAME).unwrap()];
-        assert!(callers[0].recv_timeout(Duration::from_millis(50)).is_err(), "no other thread answers");
+        let mut callers = [ask(NAME).unwrap(), ask(NAME).unwrap()];
+        std::thread::sleep(Duration::from_millis(50));
+        assert!(callers[0].try_recv().is_none(), "no other thread answers");
         find(NAME);
-        assert!(callers.iter().all(|caller| matches!(caller.try_recv(), Ok(Err(_)))));
+        assert!(callers.iter_mut().all(|caller| matches!(caller.try_recv(), Some(Err(_)))));
     }
 }
