@@ -180,6 +180,7 @@ impl Admin {
     }
 }
 
+#[inline]
 fn mechanisms_by_user(access: Access) -> Vec<(String, Vec<&'static str>)> {
     let users = access.users.into_iter();
     users

@@ -23,6 +23,7 @@ impl SessionProbe {
     /// # Panics
     /// If the session refuses a valid `Welcome`.
     #[allow(clippy::new_without_default, reason = "there is nothing that a default would mean")]
+    #[inline]
     pub fn new() -> SessionProbe {
         let now = crate::platform::now();
         let session = Session::new(&Hello::new("probe", None), Duration::from_secs(60), now)

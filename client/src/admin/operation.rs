@@ -76,6 +76,7 @@ fn moves_of(moves: Vec<messages::PartitionMove>) -> Vec<PartitionMove> {
     moves.into_iter().map(public).collect()
 }
 
+#[inline]
 fn operation_of(reply: OperateReply) -> ClusterOperation {
     let OperateReply { settings, places, crowded, is_balancing, leaving, moves } = reply;
     let moves = moves_of(moves);

@@ -26,6 +26,7 @@ pub(super) fn apply(builder: ClientBuilder, variable: Variables<'_>) -> Result<C
 }
 
 #[cfg(feature = "tls")]
+#[inline]
 pub(super) fn apply(builder: ClientBuilder, variable: Variables<'_>) -> Result<ClientBuilder, EnvError> {
     let builder = tls(variable)?.into_iter().fold(builder, ClientBuilder::tls);
     Ok(login(variable)?.into_iter().fold(builder, ClientBuilder::login))

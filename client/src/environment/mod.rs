@@ -41,6 +41,7 @@ impl ClientBuilder {
     }
 }
 
+#[inline]
 fn apply(mut builder: ClientBuilder, variable: Variables<'_>) -> Result<ClientBuilder, EnvError> {
     const WAIT: &str = "RINGLOG_CONNECT_TIMEOUT";
     if let Some(text) = variable(WAIT) {

@@ -42,6 +42,7 @@ impl Drop for Rewind {
 
 impl GroupConsumer {
     /// The offsets for a transaction, which keeps `consumers` until its end.
+    #[inline]
     pub(crate) fn offsets_for(
         &mut self,
         transaction: (Arc<str>, TransactionReply),

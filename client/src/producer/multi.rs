@@ -75,6 +75,7 @@ impl MultiProducerBuilder {
     }
 
     /// Checks the settings and creates the producer. It asks no broker.
+    #[inline]
     pub fn build(self) -> Result<MultiProducer, OpenError> {
         let mut template = self.0.finish()?;
         let budget = Arc::<SharedBudget>::default();
