@@ -440,6 +440,9 @@ pub const CLIENTS_MOVE_WITHIN: Duration = Duration::from_secs(1);
 
 /// How often the leader of the metadata quorum checks whether the feature level can rise.
 pub const LEVEL_CHECKED_EVERY: Duration = Duration::from_secs(1);
+/// How long a request waits for the feature level of a cluster that is being founded. Together with
+/// [`DECIDED_WITHIN`], it is below the 30 s that clients wait for a reply.
+pub const FIRST_RISE_WITHIN: Duration = Duration::from_secs(15);
 /// How long all nodes must know the next feature level before the cluster gets it. Until then, each of them
 /// can go back to the earlier release.
 pub const LEVEL_RISES_AFTER: Duration = Duration::from_secs(60 * 60);

@@ -10,11 +10,10 @@
 //! Operators also get the newest state: if they ask two nodes in turn, the second answer is never older.
 
 use ringlog_broker_base::cores::{ClusterMessage, CoreMessage};
-use ringlog_broker_base::limits::{DECIDED_WITHIN, FENCED_AFTER, QUORUM_TICK};
+use ringlog_broker_base::limits::{FENCED_AFTER, QUORUM_TICK};
 use ringlog_broker_cluster::replica::metadata_log::MetadataLog;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{Instant, boxed, now, sleep, timeout};
-use ringlog_replication::levels::Level;
 use ringlog_replication::quorum::election::{ELECTION_SPREAD, ELECTION_TIMEOUT};
 use ringlog_replication::quorum::message::Role;
 use ringlog_replication::quorum::voter::{NodeId, Voter};
@@ -22,17 +21,6 @@ use ringlog_replication::quorum::voter::{NodeId, Voter};
 use crate::quorum::Quorum;
 
 impl Quorum {
-    /// Whether the cluster has this feature level. A new cluster gets it a moment after its start, so this
-    /// waits a little.
-    #[boxed]
-    pub async fn reaches_level(&self, level: Level) -> bool {
-        let until = now() + DECIDED_WITHIN / 2;
-        while self.cluster().level < level && now() < until {
-            let _ = timeout(until - now(), self.has_applied.notified()).await;
-        }
-        self.cluster().level >= level
-    }
-
     /// Informs the shards when this node loses the contact with the quorum, and when it has it again.
     pub(crate) async fn watch_contact(&self) {
         while !self.standing.is_registered() {

@@ -11,13 +11,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use ringlog_broker_base::limits::{
-    DECIDED_WITHIN, DISK_RETRY_AFTER, LEVEL_CHECKED_EVERY, LEVEL_RISES_AFTER, LEVEL_RISES_AFTER_IN_TESTS,
-    PEER_BEAT_EVERY,
+    DECIDED_WITHIN, DISK_RETRY_AFTER, FIRST_RISE_WITHIN, LEVEL_CHECKED_EVERY, LEVEL_RISES_AFTER,
+    LEVEL_RISES_AFTER_IN_TESTS, PEER_BEAT_EVERY,
 };
 use ringlog_broker_cluster::replica::session::Session;
 use ringlog_protocol::messages::NodeUpgrade;
 use ringlog_reactor::marks::{reached, shortened};
-use ringlog_reactor::{now, sleep};
+use ringlog_reactor::{boxed, now, sleep, timeout};
 use ringlog_replication::cluster::codec::DecodeError;
 use ringlog_replication::cluster::command::Command;
 use ringlog_replication::levels::{self, Level};
@@ -79,6 +79,32 @@ impl Quorum {
             self.next_level.set_wanted(readiness.wanted);
         }
         self.next_level.note_readiness(session, readiness);
+    }
+
+    /// Whether the cluster has this feature level. The level may be about to rise, so this waits for it.
+    #[boxed]
+    pub async fn reaches_level(&self, level: Level) -> bool {
+        let asked_at = now();
+        while self.cluster().level < level {
+            let patience = if self.is_being_founded() { FIRST_RISE_WITHIN } else { DECIDED_WITHIN / 2 };
+            let left = patience.saturating_sub(now() - asked_at);
+            if left.is_zero() {
+                return false;
+            }
+            let _ = timeout(left, self.has_applied.notified()).await;
+        }
+        true
+    }
+
+    /// Whether the level will rise as soon as all founders have registered. A majority of them serves clients
+    /// before that.
+    fn is_being_founded(&self) -> bool {
+        let is_held = matches!(self.next_level_if_free(), Err(Obstacle::Held | Obstacle::Earlier { .. }));
+        !is_held && !self.has_restarted_node()
+    }
+
+    fn has_restarted_node(&self) -> bool {
+        self.cluster().nodes.values().any(|known| known.info.generation != 1)
     }
 
     /// Raises the level now, unless it is the newest one.
@@ -173,7 +199,7 @@ impl Quorum {
         let nodes = &self.cluster().nodes;
         let is_there =
             |voter: Voter| nodes.get(&voter.node).is_some_and(|known| known.info.data == voter.data);
-        founding.voters.iter().all(is_there) && nodes.values().all(|known| known.info.generation == 1)
+        founding.voters.iter().all(is_there) && !self.has_restarted_node()
     }
 
     /// The level to which the cluster can rise.

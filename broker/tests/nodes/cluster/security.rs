@@ -194,6 +194,20 @@ fn a_node_without_a_majority_never_refuses_a_right_password() {
 }
 
 #[test]
+fn the_first_user_waits_for_a_slow_founder() {
+    run(2, &[], async |machines| {
+        machines.restart_all_with_tls();
+        let admin = log_in("admin", &[1]).await;
+        machines.cut_off(NODES, true);
+        let adding = spawn(async move { add_alice(&admin).await });
+        sleep(Duration::from_secs(6)).await;
+        assert!(!adding.is_finished(), "the level does not rise without the last founder");
+        machines.cut_off(NODES, false);
+        adding.await;
+    });
+}
+
+#[test]
 fn a_cluster_of_level_1_says_why_it_takes_no_user() {
     run(1, &[], async |machines| {
         machines.begin_earlier().await;
