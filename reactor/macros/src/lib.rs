@@ -106,7 +106,7 @@ fn expand(mut function: ItemFn, bounds: &Bounds) -> syn::Result<ItemFn> {
     Ok(function)
 }
 
-/// Names the elided lifetimes of the arguments `'future`. Those behind a reference stay, since they outlive it.
+/// Names the elided lifetimes of the arguments `'future`. One behind a reference is at least as long already.
 #[derive(Default)]
 struct Inputs {
     is_behind_reference: bool,

@@ -1,4 +1,4 @@
-//! Starts threads that nobody joins.
+//! Starts detached threads.
 //!
 //! The standard library compiles its whole start of a thread again for each closure. Here it gets only boxes.
 

@@ -107,6 +107,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
             "ringlog-schemas",
             "ringlog-client",
             "ringlog-flags",
+            "ringlog-macros",
         ],
     ),
     ("testing", "ringlog-testing", &["ringlog-reactor", "ringlog-client", "ringlog"]),
