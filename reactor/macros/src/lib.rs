@@ -106,10 +106,10 @@ fn expand(mut function: ItemFn, bounds: &Bounds) -> syn::Result<ItemFn> {
     Ok(function)
 }
 
-/// Names the elided lifetimes of the arguments `'future`. One behind a reference is at least as long already.
+/// Names the elided lifetimes of the arguments `'future`, except inside a reference: those are long enough.
 #[derive(Default)]
 struct Inputs {
-    is_behind_reference: bool,
+    is_inside_reference: bool,
     has_impl_trait: bool,
 }
 
@@ -123,13 +123,13 @@ impl VisitMut for Inputs {
 
     fn visit_type_reference_mut(&mut self, reference: &mut syn::TypeReference) {
         self.visit_lifetime_mut(reference.lifetime.get_or_insert(parse_quote!('_)));
-        let outer = std::mem::replace(&mut self.is_behind_reference, true);
+        let outer = std::mem::replace(&mut self.is_inside_reference, true);
         self.visit_type_mut(&mut reference.elem);
-        self.is_behind_reference = outer;
+        self.is_inside_reference = outer;
     }
 
     fn visit_lifetime_mut(&mut self, lifetime: &mut Lifetime) {
-        if lifetime.ident == "_" && !self.is_behind_reference {
+        if lifetime.ident == "_" && !self.is_inside_reference {
             *lifetime = parse_quote!('future);
         }
     }
