@@ -130,7 +130,7 @@ fn serve(
     };
     let hosts = Hosts::new(names.iter().chain(&config.advertise));
     let stage = stage.clone();
-    std::thread::Builder::new().name(THREADS[0].to_owned()).spawn(move || {
+    ringlog_reactor::threads::start(THREADS[0], move || {
         let server = Server::new(stage, settings, hosts, port);
         tokio::task::LocalSet::new().block_on(&runtime, server.accept(listener, connections));
     })?;

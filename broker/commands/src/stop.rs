@@ -14,9 +14,9 @@ use std::task::{Poll, Waker};
 use std::thread;
 use std::time::Duration;
 
-use ringlog_reactor::now;
 use ringlog_reactor::signal::{self, Signal};
 use ringlog_reactor::stdio;
+use ringlog_reactor::{now, threads};
 
 use crate::failure::Failure;
 
@@ -66,7 +66,7 @@ impl Stop {
                 };
                 // If this thread cannot start, there is no grace period, but a second signal still ends the
                 // process.
-                let _ = thread::Builder::new().name("grace".to_owned()).spawn(end);
+                let _ = threads::start("grace", end);
             }
             while let Ok(second) = signal::wait_for_termination() {
                 if now() - first_at > SAME_SIGNAL_WITHIN {
@@ -74,7 +74,7 @@ impl Stop {
                 }
             }
         };
-        thread::Builder::new().name("signals".to_owned()).spawn(watch).map_err(failure)?;
+        threads::start("signals", watch).map_err(failure)?;
         Ok(stop)
     }
 
@@ -87,8 +87,8 @@ impl Stop {
                 stop.raise(Reason::OutputClosed);
             }
         };
-        let started = thread::Builder::new().name("output".to_owned()).spawn(watch);
-        started.map(drop).map_err(Failure::cannot("start a thread"))
+        let started = threads::start("output", watch);
+        started.map_err(Failure::cannot("start a thread"))
     }
 
     /// Sets the reason to stop.

@@ -34,13 +34,13 @@ mod routes;
 mod stream;
 mod users;
 
-use std::{future, io, thread};
+use std::{future, io};
 
 use axum::Router;
 pub use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use axum::response::Response;
-use ringlog_reactor::run_in_background;
+use ringlog_reactor::{run_in_background, threads};
 use tokio::runtime::{Builder, Handle};
 use tower_service::Service;
 
@@ -81,7 +81,7 @@ impl Api {
     fn on_thread(name: &str, prepare: fn(), router: Router, registry: Registry) -> io::Result<Api> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let api = Api { runtime: runtime.handle().clone(), router, registry };
-        thread::Builder::new().name(name.to_owned()).spawn(move || {
+        threads::start(name, move || {
             prepare();
             runtime.block_on(future::pending::<()>());
         })?;

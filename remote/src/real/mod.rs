@@ -16,7 +16,7 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload, RetryConfig};
-use ringlog_reactor::{oneshot, run_in_background};
+use ringlog_reactor::{oneshot, run_in_background, threads};
 use ringlog_security::tls::Authorities;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::AbortHandle;
@@ -59,7 +59,7 @@ fn runtime() -> Result<&'static Handle, String> {
             run_in_background();
             runtime.block_on(std::future::pending::<()>());
         };
-        std::thread::Builder::new().name("ringlog-remote".to_owned()).spawn(run).map(|_| handle)
+        threads::start("ringlog-remote", run).map(|()| handle)
     };
     let started =
         RUNTIME.get_or_init(|| start().map_err(|error: std::io::Error| format!("no thread: {error}")));

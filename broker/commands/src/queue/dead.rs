@@ -12,7 +12,7 @@ use ringlog_broker_http::describe::dead_letters::{
 };
 use ringlog_client::{Client, block_on};
 use ringlog_reactor::escape::one_line;
-use ringlog_reactor::{now, say};
+use ringlog_reactor::{now, say, threads};
 
 use crate::broker_address::BrokerAddress;
 use crate::failure::Failure;
@@ -168,7 +168,7 @@ fn timer(time: Duration) -> BoxFuture<'static, ()> {
         let (ring, rung) = flume::bounded::<()>(0);
         let (_kept, dropped) = flume::bounded::<()>(0);
         let wait = move || drop((dropped.recv_timeout(time), ring));
-        if thread::Builder::new().name("timer".to_owned()).spawn(wait).is_err() {
+        if threads::start("timer", wait).is_err() {
             // Without a thread, there is no time limit.
             std::future::pending::<()>().await;
         }
