@@ -6,13 +6,15 @@
 #![forbid(unsafe_code)]
 
 pub mod check;
+// Exported for the binary, which then only has to be linked.
+#[doc(hidden)]
+pub mod cli;
 pub mod doctor;
-pub mod node;
 pub mod offline;
 
-// Exported for the command line.
 pub use node::descriptors;
 pub use ringlog_broker_admin as admin;
 #[doc(hidden)]
 pub use ringlog_broker_base::metadata::topic_config::{check_new as check_kept_settings, has_no_effect};
 pub use ringlog_broker_base::{config, limits};
+pub use ringlog_broker_node as node;

@@ -1,13 +1,11 @@
 //! The `ringlog` binary: reads the command line and runs one subcommand. The exit code says how it ended.
 #![forbid(unsafe_code)]
 
-mod cli;
-
 use std::process::ExitCode;
 use std::time::Duration;
 use std::{panic, process, thread};
 
-use ringlog_reactor::{signal, stdio};
+use ringlog_reactor::{signal, stdio, threads};
 
 /// Time limit for the report of a panic, which may include a backtrace.
 const REPORT_WITHIN: Duration = Duration::from_secs(10);
@@ -15,7 +13,7 @@ const REPORT_WITHIN: Duration = Duration::from_secs(10);
 fn main() -> ExitCode {
     abort_on_panic();
     signal::outlive_writes();
-    let code = cli::main();
+    let code = ringlog_broker::cli::main();
     stdio::flush_error();
     code
 }
@@ -36,7 +34,7 @@ fn abort_on_panic() {
             return tracing::error!("a request on the admin port has failed: {panic}");
         }
         // The report goes to standard error, and a write there can block.
-        let limit = thread::Builder::new().spawn(|| {
+        let limit = threads::start("abort", || {
             thread::sleep(REPORT_WITHIN);
             process::abort();
         });

@@ -4,10 +4,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use crate::check::{self, CheckProgress, Finding, FolderReport, Weight};
+use crate::config;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use ringlog_broker::check::{self, CheckProgress, Finding, FolderReport, Weight};
-use ringlog_broker::config;
 use ringlog_broker_commands::failure::Failure;
 use ringlog_broker_commands::output::Output;
 use ringlog_reactor::CoreConfig;

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::{config, doctor};
 use clap::Args;
-use ringlog_broker::{config, doctor};
 use ringlog_broker_commands::failure::Failure;
 use ringlog_broker_commands::output::Output;
 use ringlog_reactor::Backend;

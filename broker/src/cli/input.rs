@@ -8,11 +8,11 @@
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::Duration;
 
 use ringlog_broker_commands::stop::{Stop, unless_stopped};
 use ringlog_client::block_on;
+use ringlog_reactor::threads;
 
 /// Size of one read.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -34,7 +34,7 @@ impl Input {
         let (sender, chunks) = flume::bounded(CHUNKS);
         let stopping = Arc::new(AtomicBool::new(false));
         let told = Arc::clone(&stopping);
-        thread::Builder::new().name("input".to_owned()).spawn(move || read_all(input, &sender, &told))?;
+        threads::start("input", move || read_all(input, &sender, &told))?;
         Ok(Input { stop: stop.clone(), chunks, stopping, chunk: Vec::new(), given: 0 })
     }
 

@@ -14,6 +14,7 @@ use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 const VARIABLE: &str = "RINGLOG_LOG";
 /// Modules that have moved between the crates of the broker: the earlier path, and today's.
 const MOVED_AGAIN: &[(&str, &str)] = &[
+    ("ringlog::cli", "ringlog_broker::cli"),
     ("ringlog_broker_cluster::control", "ringlog_broker_control"),
     ("ringlog_broker_engine::mirrors", "ringlog_broker_offsite::mirrors"),
     ("ringlog_broker_engine::remote", "ringlog_broker_offsite::remote"),
@@ -66,7 +67,7 @@ fn with_todays_modules(filter: &str) -> String {
         ("base::", "config health limits metadata meters net security"),
         ("cluster::", "control replica"),
         ("engine::", "coordinators ops shard"),
-        ("", "admin kafka native"),
+        ("", "admin kafka native node"),
     ];
     let modules =
         moved.iter().flat_map(|(package, modules)| modules.split(' ').map(move |module| (package, module)));
@@ -153,7 +154,7 @@ mod tests {
         let earlier =
             "ringlog_broker::replica::feed=debug,ringlog_broker::kafka=off,ringlog_broker::node=warn";
         let today =
-            "ringlog_broker_cluster::replica::feed=debug,ringlog_broker_kafka=off,ringlog_broker::node=warn";
+            "ringlog_broker_cluster::replica::feed=debug,ringlog_broker_kafka=off,ringlog_broker_node=warn";
         assert_eq!(with_todays_modules(earlier), today);
         assert_eq!(
             with_todays_modules("ringlog_broker::control::quorum=debug,ringlog_broker_mqtt=off"),

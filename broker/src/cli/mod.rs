@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn clients_look_where_a_broker_listens() {
-        assert_eq!(ringlog_flags::DEFAULT_BROKER, ringlog_broker::config::DEFAULT_LISTEN);
+        assert_eq!(ringlog_flags::DEFAULT_BROKER, crate::config::DEFAULT_LISTEN);
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use ringlog_broker::offline::recover::{RemainingCopy, RemainingPartition, Remains};
-use ringlog_broker::offline::{self, recover};
+use crate::offline::recover::{RemainingCopy, RemainingPartition, Remains};
+use crate::offline::{self, recover};
 use ringlog_broker_commands::failure::Failure;
 use ringlog_broker_commands::output::joined;
 use ringlog_reactor::units::grouped;

@@ -4,11 +4,11 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf, absolute};
 use std::process::Command;
 
+use crate::admin::{self, Stage};
+use crate::config::{ConfigError, Flags, NodeConfig, Settings, Unknown, misnamed_variables};
+use crate::doctor;
+use crate::node::{Node, StartSummary, StopError};
 use clap::Args;
-use ringlog_broker::admin::{self, Stage};
-use ringlog_broker::config::{ConfigError, Flags, NodeConfig, Settings, Unknown, misnamed_variables};
-use ringlog_broker::doctor;
-use ringlog_broker::node::{Node, StartSummary, StopError};
 use ringlog_broker_commands::failure::Failure;
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
 use ringlog_reactor::{Backend, probe, signal};

@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use ringlog_broker::config::DEFAULT_DATA_DIR;
+use crate::config::DEFAULT_DATA_DIR;
 use ringlog_reactor::say;
 
 /// The configuration file of the service.

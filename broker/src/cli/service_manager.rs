@@ -6,7 +6,9 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
-use ringlog_broker::admin::{Phase, Stage};
+use ringlog_reactor::threads;
+
+use crate::admin::{Phase, Stage};
 
 const SOCKET: &str = "NOTIFY_SOCKET";
 const EVERY: Duration = Duration::from_secs(1);
@@ -37,7 +39,7 @@ pub fn ask_for_time(stage: &Stage) {
             thread::sleep(EVERY);
         }
     };
-    if let Err(error) = thread::Builder::new().name("systemd".to_owned()).spawn(report) {
+    if let Err(error) = threads::start("systemd", report) {
         tracing::warn!("cannot ask systemd for time to start: {error}");
     }
 }

@@ -6,10 +6,10 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::config;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
-use ringlog_broker::config;
 use ringlog_broker_commands::failure::Failure;
 use ringlog_broker_commands::output::Output;
 use ringlog_client::{ConsumedRecord, Header};

@@ -29,9 +29,8 @@ const FLOORS: &[&[&str]] = &[
     // The protocols and the admin port
     &["gateway"],
     &["native", "kafka", "amqp", "mqtt", "stomp", "http", "admin", "demo"],
-    &["commands"],
+    &["node", "commands"],
     // broker
-    &["node"],
     &["check"],
     &["doctor"],
     &["offline"],
@@ -39,7 +38,8 @@ const FLOORS: &[&[&str]] = &[
     &["main"],
 ];
 /// Each of these crates counts as one folder with the crates in it, apart from the folders in `GATEWAYS`.
-const WHOLE_CRATES: &[&str] = &["commands", "control", "demo", "gateway", "native", "kafka", "http", "admin"];
+const WHOLE_CRATES: &[&str] =
+    &["commands", "control", "demo", "gateway", "native", "kafka", "http", "admin", "node"];
 /// The protocols in `broker/gateway/`.
 const GATEWAYS: &[&str] = &["amqp", "mqtt", "stomp"];
 /// Paths of other crates, the folders that may name them, and the reason. Tests may name all of them.

@@ -9,10 +9,10 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use crate::config::{BrokerConfig, Cores};
+use crate::doctor;
+use crate::node::Node;
 use clap::Args;
-use ringlog_broker::config::{BrokerConfig, Cores};
-use ringlog_broker::doctor;
-use ringlog_broker::node::Node;
 use ringlog_broker_commands::failure::Failure;
 use ringlog_broker_commands::output::Output;
 use ringlog_broker_demo::{Latencies, Sender, Throughput};

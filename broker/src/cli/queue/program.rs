@@ -4,19 +4,19 @@
 //! `a_program_gets_each_job_as_input_and_its_exit_code_settles_it`.
 
 use std::ffi::OsString;
+use std::io;
 use std::io::Write;
 use std::ops::RangeInclusive;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
-use std::{io, thread};
 
 use clap::Args;
 use ringlog_broker_commands::failure::Failure;
 use ringlog_client::{Job, block_on};
 use ringlog_reactor::units::parse_duration;
-use ringlog_reactor::{say, signal};
+use ringlog_reactor::{say, signal, threads};
 
 use crate::cli::format::Format;
 
@@ -119,7 +119,7 @@ impl ProgramArgs {
         let mut child = command.spawn()?;
         let mut stdin = child.stdin.take().expect("it is piped");
         // The program need not read its input, and a child of it may keep the pipe open.
-        thread::Builder::new().name("input".to_owned()).spawn(move || drop(stdin.write_all(&input)))?;
+        threads::start("input", move || drop(stdin.write_all(&input)))?;
         child.wait()
     }
 }

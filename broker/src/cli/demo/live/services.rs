@@ -4,14 +4,14 @@
 //! kill a broker on purpose.
 
 use std::error::Error;
-use std::thread::{self, sleep};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use ringlog_broker_base::metadata::group_config::DEAD_LETTER_TOPIC;
 use ringlog_client::{
     AdminError, Client, ErrorCode, GroupConsumer, MultiProducer, OffsetReset, Position, Queue, block_on,
 };
-use ringlog_reactor::{Random, wall_clock_ms};
+use ringlog_reactor::{Random, threads, wall_clock_ms};
 
 use super::shop::{CLICKS, MAILS, ORDERS, PAYMENTS, STREAMS, Stream};
 
@@ -118,7 +118,7 @@ fn spawn(name: &str, mut step: impl FnMut() + Send + 'static) -> std::io::Result
             step();
         }
     };
-    thread::Builder::new().name(name.to_owned()).spawn(repeat).map(drop)
+    threads::start(name, repeat)
 }
 
 struct Shop {

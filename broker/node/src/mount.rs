@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use ringlog_broker_base::metadata::node_file::NODE_FILE;
 
 /// The mount point whose disk is missing, if the data directory is new and belongs on that disk.
-pub(super) fn missing_mount(data_dir: &Path) -> Option<PathBuf> {
+pub(crate) fn missing_mount(data_dir: &Path) -> Option<PathBuf> {
     if NODE_FILE.paths(data_dir).iter().any(|path| path.exists()) {
         return None;
     }

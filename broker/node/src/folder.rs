@@ -14,10 +14,10 @@ use ringlog_storage::{
 use super::errors::StartError;
 
 /// The file that the running broker locks.
-pub(crate) const LOCK_NAME: &str = "LOCK";
+pub const LOCK_NAME: &str = "LOCK";
 
 /// Creates the data directory if it does not exist, and locks it.
-pub(super) async fn lock_folder(path: &Path) -> Result<fs::LockedFile, StartError> {
+pub(crate) async fn lock_folder(path: &Path) -> Result<fs::LockedFile, StartError> {
     let unusable = |source| StartError::DataDir { path: path.to_path_buf(), source };
     make_durable_folder(path).await.map_err(unusable)?;
     if let Err(error) = fs::overwrite_in_place(path) {
@@ -59,7 +59,7 @@ async fn make_durable_folder(path: &Path) -> std::io::Result<()> {
 
 /// Checks that the folders of the journals and of all topics exist. A missing folder may be on a disk that is
 /// not mounted.
-pub(crate) async fn find_folders(
+pub async fn find_folders(
     data_dir: &Path,
     previous: Option<PreviousGeneration>,
     hosted: &[HostedTopic],
@@ -71,7 +71,7 @@ pub(crate) async fn find_folders(
 
 /// If the operator accepts that missing folders are lost, creates those of the topics again, and removes the
 /// operator's consent: it is for one start. Call it when the start has succeeded.
-pub(super) async fn end_accepted_loss(data_dir: &Path, hosted: &[HostedTopic]) -> Result<(), StoreError> {
+pub(crate) async fn end_accepted_loss(data_dir: &Path, hosted: &[HostedTopic]) -> Result<(), StoreError> {
     let path = data_dir.join(ACCEPT_LOSS);
     if !fs::exists(&path).await.unwrap_or(false) {
         return Ok(());

@@ -23,10 +23,10 @@ use ringlog_reactor::{Task, spawn, timeout};
 use super::handshakes::Handshakes;
 use super::listeners::OpenPort;
 use super::protocols::{Row, row_of};
-use crate::node::descriptors::Share;
+use crate::descriptors::Share;
 
 /// What the ports for clients share.
-pub(super) struct Acceptor {
+pub(crate) struct Acceptor {
     /// The number of this node.
     node: u32,
     /// The cores.

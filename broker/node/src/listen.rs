@@ -9,7 +9,7 @@ use ringlog_reactor::{now, sleep};
 
 /// Binds the port. The kernel closes the sockets of a killed broker shortly after its process has ended. So
 /// if the port is in use, the broker tries again for a short time.
-pub(super) async fn listen(address: SocketAddr) -> io::Result<Listener> {
+pub(crate) async fn listen(address: SocketAddr) -> io::Result<Listener> {
     let until = now() + PORT_FREE_WITHIN;
     loop {
         match Listener::bind(address) {

@@ -29,7 +29,7 @@ const STARTING: &str = "this node starts, or waits for its cluster; ask another 
 const SILENT_FOR: Duration = Duration::from_secs(3);
 
 /// The ports for clients.
-pub(super) struct Ports<'a> {
+pub(crate) struct Ports<'a> {
     pub all: &'a [OpenPort],
     pub opened_at: Instant,
     pub has_cluster: bool,

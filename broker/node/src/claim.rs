@@ -22,13 +22,13 @@ const HEARTBEAT: u64 = DIRECT_ALIGN as u64;
 const NONE: u64 = 0;
 
 /// Whether other machines may have mounted this data directory. The directory need not exist yet.
-pub(super) fn is_shared(data_dir: &Path) -> bool {
+pub(crate) fn is_shared(data_dir: &Path) -> bool {
     let found = Path::new(".").join(data_dir).ancestors().find_map(|path| probe::file_system(path).ok());
     matches!(found.as_deref(), Some("nfs" | "fuse"))
 }
 
 /// This start's claim to the data directory.
-pub(super) struct Claim {
+pub(crate) struct Claim {
     path: PathBuf,
     id: u64,
     /// The id of the previous start. It stays in the file while a full disk refuses the new one.
@@ -37,7 +37,7 @@ pub(super) struct Claim {
 
 impl Claim {
     /// Claims the data directory, unless another broker runs in it.
-    pub(super) async fn take(data_dir: &Path) -> Result<Claim, StartError> {
+    pub(crate) async fn take(data_dir: &Path) -> Result<Claim, StartError> {
         let unusable = |source| StartError::DataDir { path: data_dir.to_path_buf(), source };
         let in_use = || StartError::InUse { path: data_dir.to_path_buf() };
         let path = data_dir.join(LOCK_NAME);
@@ -58,7 +58,7 @@ impl Claim {
     }
 
     /// Writes heartbeats. Returns when another broker has claimed the data directory.
-    pub(super) async fn keep(&self) {
+    pub(crate) async fn keep(&self) {
         let mut is_logged = false;
         loop {
             sleep(FOLDER_HEARTBEAT_EVERY).await;
@@ -75,7 +75,7 @@ impl Claim {
     }
 
     /// Ends the heartbeats, so that the next start need not wait for them.
-    pub(super) async fn release(self) {
+    pub(crate) async fn release(self) {
         if read(&self.path, START_ID).await.is_ok_and(|id| id == self.id) {
             write(&self.path, HEARTBEAT, NONE).await.ok();
         }

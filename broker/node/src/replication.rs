@@ -26,7 +26,7 @@ use ringlog_storage::{Health, Store};
 ///
 /// # Panics
 /// If the node belongs to no cluster.
-pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage) {
+pub(crate) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage) {
     let replicas = shard.replicas().expect("the node belongs to a cluster");
     match message {
         ClusterMessage::NewNode(parts, other) => {
@@ -83,7 +83,7 @@ pub(super) fn handle(shard: &Rc<Shard>, data_dir: &Path, message: ClusterMessage
 }
 
 /// Answers another node, or the quorum of this one. It runs on shard 0.
-pub(super) async fn answer(shard: Rc<Shard>, request: NodeRequest) -> Vec<u8> {
+pub(crate) async fn answer(shard: Rc<Shard>, request: NodeRequest) -> Vec<u8> {
     let partitions = match request {
         NodeRequest::Usage => return usage::of_node(ByBroker, &shard).await.encode(),
         NodeRequest::Mirrors => return reports::of_node(ByBroker, &shard).await,
@@ -126,7 +126,7 @@ fn take_groups<'a>(shard: &Shard, cluster: &Cluster, names: impl Iterator<Item =
 }
 
 /// Keeps the replicas of this shard connected and in their roles, and proposes changes of their in-sync sets.
-pub(super) async fn run(replicas: Rc<Replicas>, store: Store, cores: Cores) {
+pub(crate) async fn run(replicas: Rc<Replicas>, store: Store, cores: Cores) {
     let _dialing = spawn(dialer::dial(replicas.clone()));
     let _watching = spawn(watch_disk(store, cores.clone()));
     let _changing = spawn(replicas.clone().take_roles());

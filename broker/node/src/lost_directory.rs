@@ -15,7 +15,7 @@ use ringlog_reactor::{fs, sleep, timeout};
 
 /// Waits until the data directory is missing, and then until a restart is safe: the directory is back, or the
 /// node can get everything from the other nodes.
-pub(super) async fn needs_start(home: &Shard, quorum: &Quorum, data_dir: &Path) {
+pub(crate) async fn needs_start(home: &Shard, quorum: &Quorum, data_dir: &Path) {
     let (mut size, mut gone) = (size_of_disk(data_dir), pin!(home.store().directory_gone()));
     while timeout(DISK_MEASURED_EVERY, &mut gone).await.is_err() {
         // The size is measured again, because an operator may add space.

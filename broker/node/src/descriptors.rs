@@ -75,7 +75,7 @@ impl Share {
 
     /// Shares `limit` descriptors. If an operator has `wanted` a number of connections, clients get up to
     /// seven eighths of those above the minimum.
-    pub(super) fn for_clients(
+    pub(crate) fn for_clients(
         limit: usize,
         shards: usize,
         journal_files: usize,

@@ -25,10 +25,10 @@ use super::folder::{end_accepted_loss, find_folders};
 use super::membership::{Member, make_metadata_log};
 
 /// Why an attempt to recover has failed.
-pub(super) struct NotUp {
-    pub(super) error: StartError,
+pub(crate) struct NotUp {
+    pub(crate) error: StartError,
     /// Another [`Way`] may succeed.
-    pub(super) is_disk_full: bool,
+    pub(crate) is_disk_full: bool,
 }
 
 /// Reads the metadata files, and writes those that must exist before the start can continue. Also returns the
@@ -63,7 +63,7 @@ async fn load_metadata(
 }
 
 /// Recovers all shards, writes the new generation into the node's file, and activates the shards.
-pub(super) async fn bring_up(
+pub(crate) async fn bring_up(
     config: &BrokerConfig,
     way: Way,
     addresses: Addresses,

@@ -225,7 +225,7 @@ async fn until<T>(mut stop: Pin<&mut impl Future<Output = ()>>, work: impl Futur
 }
 
 /// The settings for the core of a shard.
-pub(super) fn core_config(config: &BrokerConfig, shard: u32, cpu: Option<usize>) -> CoreConfig {
+pub(crate) fn core_config(config: &BrokerConfig, shard: u32, cpu: Option<usize>) -> CoreConfig {
     let (name, backend) = (format!("ringlog-{shard}"), Some(config.io));
     CoreConfig { name, cpu, wait: config.wait, backend, ..CoreConfig::default() }
 }

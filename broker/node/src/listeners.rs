@@ -11,13 +11,13 @@ use super::errors::StartError;
 use super::listen::listen;
 
 /// An open port, and the listener that it belongs to.
-pub(super) struct OpenPort {
+pub(crate) struct OpenPort {
     pub socket: Listener,
     pub listener: Arc<ListenerConfig>,
 }
 
 /// Opens the ports of all listeners. The first one is that of `--listen`.
-pub(super) async fn open(config: &NodeConfig, shards: usize) -> Result<Vec<OpenPort>, StartError> {
+pub(crate) async fn open(config: &NodeConfig, shards: usize) -> Result<Vec<OpenPort>, StartError> {
     let mut ports = Vec::new();
     for listener in config.all_listeners().into_iter().map(Arc::new) {
         let source = match listen(listener.listen).await {

@@ -38,7 +38,7 @@ use super::listen::listen;
 use super::peer_acceptor::{self, Host};
 
 /// A node that knows its cluster.
-pub(super) struct Member {
+pub(crate) struct Member {
     file: QuorumFile,
     founding: Founding,
     founder: Rc<Founder>,
@@ -63,7 +63,7 @@ pub(super) struct Member {
 
 /// Finds the cluster of this node. `None` if it is alone. A new cluster begins when all its first nodes have
 /// found each other, so this can take long.
-pub(super) async fn find_cluster(
+pub(crate) async fn find_cluster(
     config: &BrokerConfig,
     addresses: Addresses,
     security: &Rc<Security>,
@@ -229,7 +229,7 @@ async fn enter_cluster(
 
 impl Member {
     /// Begins a start of the data directory, whose last one was `last`. Returns what the shards need to know.
-    pub(super) fn begin(&mut self, last: Generation, generation: Generation) -> Membership {
+    pub(crate) fn begin(&mut self, last: Generation, generation: Generation) -> Membership {
         let (cluster, me) = (self.founding.cluster, self.file.me());
         let identity = Identity { cluster, me, generation, start_id: random_u64() };
         let history = self.starts.begin(last, identity.start());
@@ -250,7 +250,7 @@ impl Member {
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub(super) async fn store_start(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
+    pub(crate) async fn store_start(&mut self, data_dir: &Path) -> Result<(), MetadataError> {
         self.starts.store(data_dir).await
     }
 
@@ -262,7 +262,7 @@ impl Member {
     ///
     /// # Panics
     /// If the start was not [begun](Member::begin).
-    pub(super) async fn join(
+    pub(crate) async fn join(
         self,
         cores: &Cores,
         stage: &Stage,
@@ -302,7 +302,7 @@ impl Member {
     }
 
     /// Turns the metadata of a new or standalone node into the metadata of a node in a cluster.
-    pub(super) fn complete(&self, metadata: &mut Metadata) {
+    pub(crate) fn complete(&self, metadata: &mut Metadata) {
         let Metadata { node, cluster } = metadata;
         if node.revision == 0 {
             *cluster = ClusterFile::new(RandomId::from_bits(self.founding.cluster));
@@ -323,6 +323,6 @@ impl Member {
 }
 
 /// Creates the folder of the metadata log, if it does not exist.
-pub(super) async fn make_metadata_log(data_dir: &Path) -> Result<(), StoreError> {
+pub(crate) async fn make_metadata_log(data_dir: &Path) -> Result<(), StoreError> {
     make_topic(data_dir, METADATA_TOPIC, METADATA_TOPIC_ID).await
 }

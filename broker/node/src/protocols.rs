@@ -16,7 +16,7 @@ use ringlog_broker_gateway::{amqp, mqtt, stomp};
 use ringlog_broker_kafka as kafka;
 
 /// A protocol.
-pub(super) struct Row {
+pub(crate) struct Row {
     /// The protocol's name in labels.
     pub name: &'static str,
     /// Reads the first packets of a client on shard 0, and authenticates it. Returns `None` if that fails.
@@ -72,12 +72,12 @@ fn accept_for_kafka<'a>(
 }
 
 /// The row of a protocol. `None`: it is Ringlog's own.
-pub(super) fn row_of(protocol: &str) -> Option<&'static Row> {
+pub(crate) fn row_of(protocol: &str) -> Option<&'static Row> {
     ROWS.iter().find(|row| row.name == protocol)
 }
 
 /// Adds the state of each protocol to the services of a core.
-pub(super) fn add_state(services: &mut Services, config: &NodeConfig) {
+pub(crate) fn add_state(services: &mut Services, config: &NodeConfig) {
     ringlog_broker_native::add_state(services);
     ringlog_broker_gateway::add_state(services, config);
     ROWS.iter().for_each(|row| (row.add_state)(services, config));

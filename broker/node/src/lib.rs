@@ -1,9 +1,12 @@
+//! `ringlog_broker::node` is this crate. Under its own name it is internal, and changes without notice.
+//!
 //! A node: its data directory, its cores, and the order in which they start and stop.
 //!
 //! The start: lock the data directory → bind the port → create the folder of the new generation → recover
 //! every shard from the previous generation → make the new generation durable → activate the shards → remove
 //! the previous generation → accept clients. After a crash at any step, the next start recovers the same
 //! records.
+#![forbid(unsafe_code)]
 
 pub mod descriptors;
 
@@ -35,7 +38,9 @@ use std::thread::JoinHandle;
 use ringlog_reactor::{mailbox, probe, signal};
 
 pub use errors::{NodeError, StartError, StopError};
-pub(crate) use folder::{LOCK_NAME, find_folders};
+// Exported for the work on a data directory without a broker.
+#[doc(hidden)]
+pub use folder::{LOCK_NAME, find_folders};
 // Exported for the command line.
 #[doc(hidden)]
 pub use ringlog_broker_base::net::refusal::{RECOVERS_ALONE, RECOVERS_IN_CLUSTER};
