@@ -390,6 +390,8 @@ pub const MAX_JOURNALED_BYTES: u64 = 128 << 20;
 pub const COMMITS_HELD_FOR: Duration = Duration::from_millis(500);
 /// How long a restore point waits for the journals of the shards.
 pub const SHARES_WITHIN: Duration = Duration::from_secs(600);
+/// How long the deletion of a topic, or the stop of a node, waits for its last restore point.
+pub const LAST_POINT_WITHIN: Duration = Duration::from_secs(10);
 /// The logs that a shard restores from segments at the same time.
 pub const RESTORED_AT_ONCE: usize = 4;
 /// How often a Kafka fetch checks whether the object store has answered.

@@ -22,6 +22,7 @@ use ringlog_broker_engine::coordinators::registry::Coordinators;
 use ringlog_broker_engine::coordinators::transactions::coordinator::TransactionCoordinator;
 use ringlog_broker_engine::coordinators::transactions::node_requests;
 use ringlog_broker_engine::ops::audit;
+use ringlog_broker_engine::ops::backup::BackupService;
 use ringlog_broker_engine::ops::usage::Loads;
 use ringlog_broker_engine::queues::answers;
 use ringlog_broker_engine::queues::registry::Queues;
@@ -120,6 +121,7 @@ pub async fn run(
         mirrors.clone(),
         loads.clone(),
         remote.clone(),
+        Rc::new(BackupService(remote.clone())),
         Rc::<Drafts>::default(),
     ]);
     protocols::add_state(&mut services, &shard.security().node().config);

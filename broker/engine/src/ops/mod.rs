@@ -6,6 +6,7 @@ pub mod access_changes;
 pub mod append;
 pub mod audit;
 pub mod backlogs;
+pub mod backup;
 pub mod cluster;
 pub mod delete_records;
 pub mod entries;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::metadata::group::Logs;
+use ringlog_broker_base::metadata::remote_config::is_copied;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{
     MIRROR_NAME, QUEUE_NAME, SettingChange, is_followed, is_of_mirror,
@@ -21,6 +22,7 @@ use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
 use super::access::Allowed;
+use super::backup::BackupService;
 use super::entries::catch_up;
 use super::error::{ErrorKind, HasKind};
 use super::permissions::to;
@@ -309,6 +311,11 @@ pub async fn delete_all(
 ) -> Vec<Result<(), TopicError>> {
     let names = &Vec::from_iter(names.into_iter().map(Allowed::into_inner));
     let topics = names.iter().map(|name| (name.clone(), partitions_of(shard, name))).collect();
+    // Without a last point, a restore of these topics would lack their newest records.
+    let has_copy = |name: &String| named(shard, name).is_some_and(|topic| is_copied(name, &topic.config));
+    if let Some(backup) = shard.service::<BackupService>().filter(|_| names.iter().any(has_copy)) {
+        Rc::clone(&backup.0).make_last_point().await;
+    }
     let decider = shard.decider();
     let delete = decider.delete_topics(names);
     mutate(shard, caller, ("delete", topics), delete).await

@@ -12,6 +12,7 @@
 //! `an_outage_delays_no_producer_and_no_local_reader`.
 
 pub mod administration;
+mod backup;
 mod checking;
 pub mod drafts;
 mod entries;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_control::inside::{ByBroker, Inside};
-use ringlog_broker_engine::ops::owners::{led, not_created};
+use ringlog_broker_engine::ops::owners::{led, logs_on, not_created};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::RemoteCheck;
 use ringlog_reactor::marks::reached;
@@ -200,6 +200,21 @@ impl Remote {
             problems: self.errors.borrow().values().cloned().collect(),
             imported: self.imported.borrow().clone(),
         }
+    }
+
+    /// Counts the offsets of a topic that only the store has. [`Remote::report`] is up to a second old.
+    pub(super) fn count(&self, topic: u64) -> Report {
+        let mut sum = TopicReport::default();
+        let name =
+            self.shard.topics().borrow().iter().find(|one| one.id == topic).map(|one| one.name.clone());
+        let ids = name.into_iter().flat_map(|name| logs_on(&self.shard, &name));
+        for log in ids.filter_map(|id| led(ByBroker, &self.shard, id).ok()) {
+            sum.partitions += 1;
+            sum.remote_only += (log.local_start() - log.start_offset()) as u64;
+        }
+        let mut report = Report::default();
+        report.topics.insert(topic, sum);
+        report
     }
 
     /// The figures for the metrics. `None` without a store.

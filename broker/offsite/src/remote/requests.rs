@@ -25,6 +25,8 @@ pub(super) enum Request {
     Release(u64),
     Share(u64),
     Report,
+    /// A report about the topic with this id alone, with the figures of this moment.
+    Count(u64),
     /// Whether the node finds this home at an address.
     Find(Address, u64),
 }
@@ -64,6 +66,7 @@ async fn handle(remote: Rc<Remote>, request: Request) -> Reply {
     let Some(drafts) = remote.shard.service::<Drafts>() else { return failed("it stops") };
     let draft = match &request {
         Request::Report => return Reply::Report(remote.report()),
+        Request::Count(topic) => return Reply::Report(remote.count(*topic)),
         Request::Find(address, home) => {
             let found = homes::owner(&remote.open(address), *home).await;
             return found.map_or_else(|error| failed(&error.to_string()), |_| Reply::Done);
@@ -111,7 +114,12 @@ pub(super) async fn ask(shard: &Shard, nodes: &[u32], request: Request) -> Vec<(
 
 /// The reports of all shards that answer, each with its node.
 pub(super) async fn reports(shard: &Shard) -> Vec<(u32, Report)> {
-    let replies = ask(shard, &nodes(shard), Request::Report).await.into_iter();
+    gather_reports(shard, Request::Report).await
+}
+
+/// As [`reports`], for any request that a shard answers with a report.
+pub(super) async fn gather_reports(shard: &Shard, request: Request) -> Vec<(u32, Report)> {
+    let replies = ask(shard, &nodes(shard), request).await.into_iter();
     let all = replies.flat_map(|(node, replies)| replies.into_iter().map(move |reply| (node, reply)));
     all.filter_map(
         |(node, reply)| if let Reply::Report(report) = reply { Some((node, report)) } else { None },
