@@ -69,27 +69,35 @@ impl Founder {
     /// joins without a vote.
     ///
     /// A node that knows the cluster already asks only once. After a failure of all nodes, those at `ask` may
-    /// wait for this one.
+    /// wait for this one. Any other node also asks the members that call it by its number, because those at
+    /// `ask` may have been removed. A caller that answers is added to `ask`.
     ///
     /// # Errors
     /// What is wrong, and what to do.
     #[boxed]
     pub async fn join(
         security: &Rc<Security>,
-        ask: &[NodeAddress],
+        listener: Rc<Listener>,
+        ask: &mut Vec<NodeAddress>,
         data_dir: &Path,
         file: &mut QuorumFile,
     ) -> Result<Founder, String> {
+        let calls = Calls::default();
+        // A handshake names no number, so it may be meant for an earlier node at this address.
+        let (unheard, _) = mailbox::channel(1);
+        let listen = || spawn(accept(listener, (file.node, unheard, Rc::clone(&calls)), Rc::clone(security)));
+        let _accepting = file.founding().is_none().then(listen);
         let mut said_at = None;
         loop {
-            for address in ask {
+            let callers = calls.take().into_values().filter_map(|call| call.address);
+            for address in &Vec::from_iter(ask.iter().cloned().chain(callers)) {
                 let (nodes, cluster, voters) = match ask_member(address, file, security).await {
                     Some(Packet::Handshake { nodes, founding: Some((cluster, voters)), .. })
                         if !nodes.is_empty() =>
                     {
                         (nodes, cluster, voters)
                     }
-                    Some(Packet::Refused { reason }) => return Err(reason),
+                    Some(Packet::Refused { reason }) if ask.contains(address) => return Err(reason),
                     _ => continue,
                 };
                 let known = file.founding().map(|known| known.cluster);
@@ -108,6 +116,13 @@ impl Founder {
                 file.first_nodes = nodes.iter().map(|address| address.parse().unwrap_or(unknown)).collect();
                 file.store(data_dir).await.map_err(|error| error.to_string())?;
                 reached("node joined an existing cluster");
+                if !ask.contains(address) {
+                    ask.push(address.clone());
+                    reached("joining node called back a member");
+                    tracing::warn!(
+                        "no node at --join answers; this node joins the cluster of {address}, which calls it"
+                    );
+                }
                 break;
             }
             if file.founding().is_some() {

@@ -103,16 +103,7 @@ pub(crate) async fn find_cluster(
         Some(file) => file,
     };
     refuse_if_others_run(cluster, &file, security).await?;
-    let (founder, members) = match &cluster.begin {
-        Begin::With(nodes) => {
-            let founder = Founder::new(nodes.clone(), &file, security);
-            founder.found(listener.clone(), data_dir, &mut file).await.map_err(wrong)?;
-            (founder, Vec::new())
-        }
-        Begin::Join(nodes) => {
-            (Founder::join(security, nodes, data_dir, &mut file).await.map_err(wrong)?, nodes.clone())
-        }
-    };
+    let (founder, members) = meet(cluster, &listener, data_dir, &mut file, security).await.map_err(wrong)?;
     let founding = file.founding().expect("the cluster was just found");
     let starts = StartsFile::load(data_dir).await.map_err(in_folder)?;
     let (founder, own_address) = (Rc::new(founder), cluster.peer_address().clone());
@@ -132,6 +123,28 @@ pub(crate) async fn find_cluster(
         membership: None,
         security: Rc::clone(security),
     }))
+}
+
+/// Founds a cluster, or joins one. Also returns the addresses of some members, if the node has `--join`.
+async fn meet(
+    cluster: &ClusterConfig,
+    listener: &Rc<Listener>,
+    data_dir: &Path,
+    file: &mut QuorumFile,
+    security: &Rc<Security>,
+) -> Result<(Founder, Vec<NodeAddress>), String> {
+    match &cluster.begin {
+        Begin::With(nodes) => {
+            let founder = Founder::new(nodes.clone(), file, security);
+            founder.found(Rc::clone(listener), data_dir, file).await?;
+            Ok((founder, Vec::new()))
+        }
+        Begin::Join(nodes) => {
+            let mut members = nodes.clone();
+            let founder = Founder::join(security, Rc::clone(listener), &mut members, data_dir, file).await?;
+            Ok((founder, members))
+        }
+    }
 }
 
 /// The address to listen on for other nodes: all addresses of the machine, if its name does not help.

@@ -66,6 +66,28 @@ fn an_emptied_first_node_joins_the_nodes_that_came_later() {
     }
 }
 
+#[test]
+fn an_emptied_node_whose_join_names_a_lost_node_joins_the_members_that_call_it() {
+    run(3, &["joining node called back a member"], async |machines| {
+        machines.begin_in_sync().await;
+        machines.open().await.produce_each(0..1, "old").await;
+        let only_first = || Begin::Join(vec![peer_address(1).into()]);
+        machines.start_with(LATER, only_first());
+        machines.wait_until("orders", |described| runs(described, LATER)).await;
+        machines.reassign(vec![2, 3, LATER]).await;
+        machines.kill(1);
+        machines.wait_until("orders", |described| !runs(described, 1)).await;
+        machines.change(&ChangeCluster::Remove { node: 1 }).await;
+        machines.wait_until_sound_with("orders", &[2, 3, LATER]).await;
+        machines.empty(LATER);
+        machines.wait_until("orders", |described| !runs(described, LATER)).await;
+        machines.start_with(LATER, only_first());
+        machines.wait_until("orders", |described| described.partitions[0].in_sync.len() == 3).await;
+        machines.reassign(vec![LATER, 2]).await;
+        assert_eq!(machines.open().await.read(1).await.len(), 1);
+    });
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn a_second_cluster_is_found() {
