@@ -191,3 +191,6 @@ const _: () = assert!(DEFAULT_MEMORY_BYTES <= 256 << 20);
 pub const MAX_BRANCHES: usize = 1024;
 /// How long a request for the end of a log waits for the object store, if the last records are only there.
 pub const REMOTE_END_WITHIN: Duration = Duration::from_secs(1);
+/// How long a read waits for the copy of a corrupt batch, because it may delay other requests of its
+/// connection. The load goes on, and the reader asks again.
+pub const REMOTE_COPY_WITHIN: Duration = Duration::from_secs(1);

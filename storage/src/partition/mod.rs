@@ -133,6 +133,8 @@ struct Quarantine {
     lasting: bool,
     /// See [`PartitionPoint::lacks_end`].
     lacks_end: bool,
+    /// See [`Partition::copyable_end`].
+    copyable_end: Option<i64>,
 }
 
 /// The offsets at which the parts of the log begin and end.
@@ -288,6 +290,7 @@ impl Partition {
             tail: RefCell::default(),
             quarantine: RefCell::new(point.quarantined.then(|| {
                 Box::new(Quarantine {
+                    copyable_end: None,
                     reason: "damage was found at an earlier start".to_owned(),
                     lasting: true,
                     lacks_end: point.lacks_end,
@@ -450,6 +453,24 @@ impl Partition {
         self.quarantine.borrow().as_ref().map(|quarantine| quarantine.reason.clone())
     }
 
+    /// Whether recovery has quarantined the partition. The log may then end before records that it had.
+    #[inline]
+    pub fn has_lost_records(&self) -> bool {
+        self.quarantine.borrow().as_ref().is_some_and(|quarantine| quarantine.lasting)
+    }
+
+    /// The offset of a corrupt batch that the object store lacks. The copy of the log ends there.
+    pub fn copyable_end(&self) -> Option<i64> {
+        self.quarantine.borrow().as_ref()?.copyable_end
+    }
+
+    /// Sets the [`Partition::copyable_end`] of a quarantined partition, until the quarantine ends.
+    pub fn set_copyable_end(&self, offset: i64) {
+        if let Some(quarantine) = &mut *self.quarantine.borrow_mut() {
+            quarantine.copyable_end = Some(offset);
+        }
+    }
+
     /// Whether the partition was deleted.
     pub fn is_deleted(&self) -> bool {
         self.activity.is_closed()
@@ -524,16 +545,19 @@ impl Partition {
     fn quarantine_for_now(&self, reason: &str) {
         reached("damage found by a read");
         count(&self.shared.counters.corrupt_reads);
-        tracing::error!(partition = %self.id(), topic = %self.topic_name, reason, "the log is damaged");
+        // Uploads and readers come back to a corrupt batch again and again.
+        if self.quarantine.borrow().as_ref().is_none_or(|known| known.reason != reason) {
+            tracing::error!(partition = %self.id(), topic = %self.topic_name, reason, "the log is damaged");
+        }
         self.refuse_appends(reason);
     }
 
     /// Refuses all appends until the next start. Reads still work.
     pub fn refuse_appends(&self, reason: &str) {
         let reason = reason.to_owned();
-        self.quarantine
-            .borrow_mut()
-            .get_or_insert_with(|| Box::new(Quarantine { reason, lasting: false, lacks_end: false }));
+        self.quarantine.borrow_mut().get_or_insert_with(|| {
+            Box::new(Quarantine { reason, lasting: false, lacks_end: false, copyable_end: None })
+        });
         self.readers.notify_all();
     }
 
@@ -541,8 +565,12 @@ impl Partition {
     /// a restart, unless the segments are intact then and `lacks_end` is false.
     pub(crate) fn quarantine_for_good(&self, reason: &str, lacks_end: bool) {
         reached("partition quarantined");
-        *self.quarantine.borrow_mut() =
-            Some(Box::new(Quarantine { reason: reason.to_owned(), lasting: true, lacks_end }));
+        *self.quarantine.borrow_mut() = Some(Box::new(Quarantine {
+            reason: reason.to_owned(),
+            lasting: true,
+            lacks_end,
+            copyable_end: None,
+        }));
     }
 
     /// Adds an entry at the log end.

@@ -9,13 +9,13 @@ use std::rc::Rc;
 
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::batch::compact::empty;
-use ringlog_reactor::boxed;
 use ringlog_reactor::marks::reached;
+use ringlog_reactor::{boxed, timeout};
 
 use super::Partition;
 use crate::error::ReadError;
 use crate::format::checkpoint::PartitionPoint;
-use crate::limits::{BLOCK_BYTES, COLD_READ_BYTES, OPEN_SEALED_SEGMENTS};
+use crate::limits::{BLOCK_BYTES, COLD_READ_BYTES, OPEN_SEALED_SEGMENTS, REMOTE_COPY_WITHIN};
 use crate::segment::{ReadRun, SearchStart, Segment, SegmentError, WalkError, WalkedEntry};
 use crate::stats::count;
 use crate::types::ReadBatches;
@@ -49,6 +49,9 @@ impl Partition {
         let mut read = Err(ReadError::OutOfRange { start: 0, end: 0 });
         if offset >= self.local_start() {
             read = self.read_below(until, offset, max_bytes).await;
+            if matches!(read, Err(ReadError::Corrupt { .. })) {
+                read = self.read_copy(offset..until(self), max_bytes).await.unwrap_or(read);
+            }
         }
         if matches!(read, Err(ReadError::OutOfRange { .. })) && self.is_remote(offset) {
             read = self.read_remote(offset, max_bytes).await;
@@ -59,6 +62,29 @@ impl Partition {
                 Err(ReadError::OutOfRange { start: self.start_offset(), end: self.log_end() })
             }
             read => read,
+        }
+    }
+
+    /// Reads corrupt batches from a remote segment. `None`: the object store has no sound copy of the first.
+    #[boxed]
+    async fn read_copy(
+        &self,
+        offsets: Range<i64>,
+        max_bytes: usize,
+    ) -> Option<Result<ReadBatches, ReadError>> {
+        let (reader, part) = self.remote_reader().ok()?;
+        let offsets = offsets.start..offsets.end.min(part.end);
+        // The copy of a compacted log may have a value whose tombstone is removed here.
+        if offsets.is_empty() || offsets.start < part.start || self.config().compaction.is_some() {
+            return None;
+        }
+        reached("corrupt batch read from the object store");
+        match timeout(REMOTE_COPY_WITHIN, reader.read(self.id(), part, offsets, max_bytes)).await {
+            Ok(Err(ReadError::Corrupt { .. })) => None,
+            Ok(read) => Some(read),
+            Err(_) => {
+                Some(Err(ReadError::Unavailable("the copy of a corrupt batch is being read".to_owned())))
+            }
         }
     }
 
@@ -126,8 +152,7 @@ impl Partition {
         if offset >= until {
             // After a lasting quarantine, the log may have had more records. The reader gets an error, and
             // does not wait forever.
-            let lasting = self.quarantine.borrow().as_ref().is_some_and(|quarantine| quarantine.lasting);
-            return (!lasting).then_some(());
+            return (!self.has_lost_records()).then_some(());
         }
         self.tail.borrow().read(read, until, max_bytes)
     }

@@ -160,7 +160,7 @@ impl Partition {
         }
     }
 
-    fn remote_reader(&self) -> Result<(Rc<dyn RemoteReader>, RemotePart), ReadError> {
+    pub(super) fn remote_reader(&self) -> Result<(Rc<dyn RemoteReader>, RemotePart), ReadError> {
         let reader = self.shared.remote.reader.borrow().clone();
         let found = reader.zip(self.remote_part().map(|part| part.clone()));
         found.ok_or_else(|| ReadError::Unavailable("this broker does not know its address yet".to_owned()))
