@@ -81,7 +81,18 @@ impl Replicas {
     }
 
     async fn keep_aside(&self, replica: &Replica, from: Offset) -> Result<(), CutError> {
-        let Some(kept) = self.store.keep_aside(&replica.partition, from).await? else { return Ok(()) };
+        let log = &replica.partition;
+        let kept = self.store.keep_aside(log, from).await?;
+        if from < log.disk_start() && log.remote_version() > 0 {
+            reached("doubtful records are only in the object store");
+            tracing::error!(
+                "the leader of {} may lack records from offset {from} to {} that are not on this disk, and so in no side file; until the restore points from before the election expire, `ringlog restore --topic {topic} --as {topic}-saved --partial --at TIME` brings them back",
+                self.name_of(log.id()),
+                log.disk_start(),
+                topic = log.topic_name()
+            );
+        }
+        let Some(kept) = kept else { return Ok(()) };
         reached("doubtful records kept aside");
         self.changes.borrow_mut().doubtful_cuts += 1;
         tracing::error!(
