@@ -32,6 +32,7 @@ use ringlog_broker_native::acks::spawn_acks;
 use ringlog_broker_offsite::mirrors::registry::Mirrors;
 use ringlog_broker_offsite::remote::drafts::Drafts;
 use ringlog_broker_offsite::remote::registry::Remote;
+use ringlog_broker_offsite::remote::replica_jobs::ReplicaJobs;
 use ringlog_reactor::{Task, mailbox, spawn};
 use ringlog_storage::{Recovered, StoreConfig, recover_in};
 
@@ -123,6 +124,7 @@ pub async fn run(
         remote.clone(),
         Rc::new(BackupService(remote.clone())),
         Rc::<Drafts>::default(),
+        Rc::<ReplicaJobs>::default(),
     ]);
     protocols::add_state(&mut services, &shard.security().node().config);
     let services = Rc::new(services);

@@ -15,6 +15,7 @@ pub mod old_formats;
 pub mod quorum_file;
 pub mod random_id;
 pub mod remote_config;
+pub mod replica_restore;
 pub mod starts_file;
 pub mod stopped_file;
 pub mod this_node;

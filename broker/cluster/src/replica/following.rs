@@ -231,7 +231,7 @@ impl Replicas {
 
     /// Resets a log, and waits until that is durable. Otherwise a crash could undo the reset after the
     /// replica was in sync.
-    async fn reset_durably(&self, partition: &Rc<Partition>, at: Offset) -> Result<(), CutError> {
+    pub(super) async fn reset_durably(&self, partition: &Rc<Partition>, at: Offset) -> Result<(), CutError> {
         self.store.store_remote_parts().await?;
         self.store.reset(partition, at).await?;
         Ok(self.store.sync().await.map_err(ringlog_storage::StoreError::from)?)

@@ -19,6 +19,7 @@ mod hand_over;
 mod history_check;
 mod holds;
 pub mod inner_clients;
+pub mod leaderless;
 pub mod leading;
 mod liveness;
 mod log_starts;

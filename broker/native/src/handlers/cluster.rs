@@ -3,6 +3,7 @@
 use ringlog_broker_engine::ops::cluster;
 use ringlog_broker_engine::ops::status::status;
 use ringlog_broker_native_connection::request::{Outcome, Request};
+use ringlog_broker_offsite::remote::elections::log_loss;
 use ringlog_protocol::Kind;
 use ringlog_protocol::messages::{ChangeCluster, ChangeClusterReply, DescribeCluster};
 
@@ -14,7 +15,10 @@ pub fn handle_change(request: Request<'_>) -> Outcome {
     let change: ChangeCluster = request.message()?;
     let allowed = request.require(())?;
     request.detach(async move |shard, session, number| {
-        let moving = cluster::change(&shard, session.caller(), allowed, change).await;
+        let moving = cluster::change(&shard, session.caller(), allowed, change.clone()).await;
+        if moving.is_ok() {
+            log_loss(&shard, &change).await;
+        }
         session.answer(Kind::ChangeClusterReply, number, moving.map(|moving| ChangeClusterReply { moving }));
     })
 }

@@ -1,5 +1,6 @@
 //! The requests of operators for the object store. They run on the controller's shard.
 
+use ringlog_broker_base::metadata::replica_restore::ReplicaRestore;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_control::inside::Inside;
@@ -14,7 +15,7 @@ use super::entries::{Definition, Entry, Restore};
 use super::registry::{Remote, Work};
 use super::restores::{self, Source, listed};
 use super::stores::{self, refused};
-use super::{checking, points};
+use super::{checking, elections, points};
 
 /// Executes a request. The store has all records and the keys of all users, so even a listing needs the
 /// permission to change the cluster.
@@ -34,6 +35,9 @@ pub async fn change(
         && !shard.decider().reaches_level(levels::REMOTE).await
     {
         return Err(TopicError::LevelTooLow("an object store needs".to_owned(), levels::REMOTE));
+    }
+    if let Some(asked) = ReplicaRestore::of(&request) {
+        return Box::pin(elections::answer(shard, asked)).await;
     }
     let audit = &shard.security().audit;
     let mut reply = RemoteReply::default();

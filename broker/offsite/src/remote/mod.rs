@@ -8,6 +8,9 @@
 //! restore (`restores`, `preparation`), for which each shard imports its partitions (`importing`). Operators
 //! reach all of this through `administration` and `status`.
 //!
+//! Before an unclean election, a replica gets what the store has (`elections`, `replica_jobs`, `filling`,
+//! `stored_log`).
+//!
 //! Invariant: no producer and no local read waits for the store. Tested by
 //! `an_outage_delays_no_producer_and_no_local_reader`.
 
@@ -15,17 +18,22 @@ pub mod administration;
 mod backup;
 mod checking;
 pub mod drafts;
+pub mod elections;
 mod entries;
+mod filling;
 mod importing;
 mod journaling;
 mod points;
 mod preparation;
 pub mod registry;
+pub mod replica_jobs;
 pub mod requests;
 mod restores;
 mod retention;
 pub mod status;
+mod stored_log;
 mod stores;
 mod supervisor;
 mod tasks;
+mod times;
 mod uploads;

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::drafts::Drafts;
 use super::registry::{Remote, Report};
+use super::replica_jobs::{self, Job, Progress};
 
 /// A request for each shard. The numbers are those of restore points.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -29,6 +30,7 @@ pub(super) enum Request {
     Count(u64),
     /// Whether the node finds this home at an address.
     Find(Address, u64),
+    Replica(Job),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -42,6 +44,7 @@ pub(super) enum Reply {
     /// The name of the shard's share.
     Written(String),
     Report(Report),
+    Replica(Progress),
 }
 
 /// The replies of the shards of this node.
@@ -70,6 +73,9 @@ async fn handle(remote: Rc<Remote>, request: Request) -> Reply {
         Request::Find(address, home) => {
             let found = homes::owner(&remote.open(address), *home).await;
             return found.map_or_else(|error| failed(&error.to_string()), |_| Reply::Done);
+        }
+        Request::Replica(job) => {
+            return replica_jobs::handle(&remote, *job).map_or(Reply::Done, Reply::Replica);
         }
         Request::Hold(number) => remote.active().and_then(|link| drafts.begin(link, *number)),
         Request::NoteGroups(number)

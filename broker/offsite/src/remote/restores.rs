@@ -27,6 +27,7 @@ use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
 use super::preparation::{fits, may_take_over, new_topics, unfinished};
 use super::registry::Remote;
 use super::stores::{about, address_of, check_nodes, failed, move_in, read_only, refused, wait_for_silence};
+use super::times::time;
 
 /// The most partial points that a restore skips without `--at` or `--partial`.
 const MOST_PASSED_POINTS: usize = 5;
@@ -190,12 +191,6 @@ fn not_found(spec: &RestoreSpec, names: &BTreeSet<String>, has_partial: bool) ->
         "no restore point was found with a topic `{topic}`{advice}{partial}{}",
         others.unwrap_or_default()
     )
-}
-
-/// Formats a time for a message.
-fn time(unix_ms: i64) -> String {
-    jiff::Timestamp::from_millisecond(unix_ms)
-        .map_or_else(|_| unix_ms.to_string(), |time| format!("{time:.3}"))
 }
 
 pub fn listed(point: &Listed<PointName>) -> RestorePoint {
