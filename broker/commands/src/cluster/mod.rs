@@ -15,6 +15,7 @@ use ringlog_broker_base::config;
 use ringlog_client::{ChangeCluster, UpgradeAction, block_on};
 use ringlog_reactor::say;
 
+use self::election::Loss;
 use self::machines::Nodes;
 use crate::broker_address::BrokerAddress;
 use crate::failure::Failure;
@@ -212,8 +213,9 @@ Examples:
     /// Elect a leader for a partition whose last copies are lost
     #[command(after_help = "\
 A partition has no leader if none of the nodes with all its records runs. Start one of these nodes if that is possible. \
-Otherwise this command lets the node with the longest log lead. Records that it lacks are lost, even if they were \
-acknowledged. Without --accept-loss, nothing is changed.
+Otherwise this command lets the node with the longest log lead. That node first gets what the object store has. Other \
+records that it lacks are lost, even if they were acknowledged. Without --accept-loss, nothing is changed, unless it is \
+certain that no record is lost.
 
 Example:
   ringlog cluster elect orders --partition 3")]
@@ -226,6 +228,9 @@ Example:
         /// Elect the leader, and lose the records that it lacks
         #[arg(long)]
         accept_loss: bool,
+        /// Do not copy from the object store: its records stay only in the earlier restore points
+        #[arg(long, requires = "accept_loss")]
+        without_store: bool,
     },
     /// Go on with one data directory when the disks of most nodes are lost
     #[command(after_help = "\
@@ -290,8 +295,13 @@ pub fn run(args: &ClusterArgs, recover: fn(&Path, bool) -> Result<(), Failure>) 
             Ok(())
         }
         Action::Reassign { topic, partition, to } => moving::reassign(&admin, topic, *partition, to),
-        Action::Elect { topic, partition, accept_loss } => {
-            election::elect(&admin, topic, *partition, *accept_loss)
+        Action::Elect { topic, partition, accept_loss, without_store } => {
+            let loss = match (accept_loss, without_store) {
+                (false, _) => Loss::Refused,
+                (true, false) => Loss::Accepted,
+                (true, true) => Loss::AlsoOfStore,
+            };
+            election::elect(&admin, topic, *partition, loss)
         }
         Action::Recover { .. } => unreachable!("it needs no broker"),
     }

@@ -1,7 +1,7 @@
 //! `ringlog remote` and `ringlog restore`: the object store of a cluster.
 
 mod check;
-mod requests;
+pub(crate) mod requests;
 pub mod restore;
 mod status;
 
