@@ -48,7 +48,11 @@ pub fn note(link: &Link, log: &Rc<Partition>, number: u64) -> (LogRow, NotedLog,
         link.shard.replicas().is_none_or(|all| all.knows_the_end(log) && all.has_compared_logs(log));
     let producers = Blob(log.encode_producers(part.end, is_named));
     let row = LogRow { part, end, first_point, writer: leadership.writer, producers };
-    (row, NotedLog { leadership, journaled_end }, is_paused || is_known && !is_backlog)
+    (
+        row,
+        NotedLog { leadership, journaled_end },
+        is_paused || is_known && !is_backlog && log.copyable_end().is_none(),
+    )
 }
 
 /// While it exists, this value counts in [`Link::journals_in_progress`].
@@ -106,7 +110,7 @@ async fn add(link: &Link, journal: &mut JournalWriter, row: &Row, logs: &[NotedL
     for ((id, of_row), NotedLog { leadership, journaled_end }) in row.logs().zip(logs) {
         let mut next = *journaled_end;
         while next < of_row.end {
-            let read = read_block(&leadership.log, next..of_row.end).await;
+            let read = read_block(link, &leadership.log, next..of_row.end).await;
             let Some((batches, end)) = read.ok().filter(|_| leadership.is_current(&link.shard)) else {
                 return Ok(false);
             };

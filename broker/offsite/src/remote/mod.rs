@@ -9,14 +9,16 @@
 //! reach all of this through `administration` and `status`.
 //!
 //! Before an unclean election, a replica gets what the store has (`elections`, `replica_jobs`, `filling`,
-//! `stored_log`).
+//! `stored_log`). Other losses on the disks are in `recovered`, `corruption` and `absences`.
 //!
 //! Invariant: no producer and no local read waits for the store. Tested by
 //! `an_outage_delays_no_producer_and_no_local_reader`.
 
+mod absences;
 pub mod administration;
 mod backup;
 mod checking;
+mod corruption;
 pub mod drafts;
 pub mod elections;
 mod entries;

@@ -30,6 +30,7 @@ use ringlog_remote::point::{self, Point, Row, Share};
 use ringlog_replication::cluster::settings::ROUTING;
 use ringlog_storage::PartitionId;
 
+use super::absences::Absences;
 use super::entries::{Entry, LastPoint, replace};
 use super::registry::{Link, all_topics};
 use super::requests::{Reply, Request, ask, nodes};
@@ -214,6 +215,7 @@ async fn complete(
     let restoring = point.topics.extract_if(.., |topic| topic.config.contains_key(RESTORED_FROM)).count();
     let mut rows = BTreeMap::new();
     let mut missing = Vec::new();
+    let mut absences = Absences::default();
     for topic in point.topics.iter().filter(|topic| topic.is_copied) {
         for id in (0..topic.partitions).map(|partition| PartitionId { topic: topic.id, partition }) {
             let row = gathered.rows.remove(&id);
@@ -227,6 +229,7 @@ async fn complete(
                 }
             };
             if let Some(flaw) = flaw {
+                let flaw = absences.cause(shard, id, &topic.name, flaw).await;
                 gathered.flaw.get_or_insert_with(|| {
                     format!("partition {} of topic `{}` {flaw}", id.partition, topic.name)
                 });

@@ -296,7 +296,7 @@ impl Link {
         let config = log.config();
         let is_copied = config.is_copied && !config.is_restoring;
         drop(config);
-        if !is_copied || log.quarantined().is_some() || !self.leads(log) {
+        if !is_copied || log.has_lost_records() || !self.leads(log) {
             return false;
         }
         let definition = self.definition.borrow();
@@ -384,7 +384,7 @@ impl Leadership {
 /// The offset up to which a log that this node leads is on the disks of all in-sync replicas. With
 /// `ack=memory`, records that may be read can still be lost.
 pub(super) fn durable_end(shard: &Shard, log: &Partition) -> i64 {
-    shard.committed(log).durable_end.min(log.high_watermark())
+    shard.committed(log).durable_end.min(log.high_watermark()).min(log.copyable_end().unwrap_or(i64::MAX))
 }
 
 /// All topics of the cluster.

@@ -12,6 +12,7 @@ use ringlog_remote::homes;
 use ringlog_replication::report::NodeRequest;
 use serde::{Deserialize, Serialize};
 
+use super::corruption::{self, Quarantined};
 use super::drafts::Drafts;
 use super::registry::{Remote, Report};
 use super::replica_jobs::{self, Job, Progress};
@@ -31,6 +32,7 @@ pub(super) enum Request {
     /// Whether the node finds this home at an address.
     Find(Address, u64),
     Replica(Job),
+    Quarantined,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,6 +47,7 @@ pub(super) enum Reply {
     Written(String),
     Report(Report),
     Replica(Progress),
+    Quarantined(Vec<Quarantined>),
 }
 
 /// The replies of the shards of this node.
@@ -77,6 +80,7 @@ async fn handle(remote: Rc<Remote>, request: Request) -> Reply {
         Request::Replica(job) => {
             return replica_jobs::handle(&remote, *job).map_or(Reply::Done, Reply::Replica);
         }
+        Request::Quarantined => return Reply::Quarantined(corruption::of_shard(&remote.shard).await),
         Request::Hold(number) => remote.active().and_then(|link| drafts.begin(link, *number)),
         Request::NoteGroups(number)
         | Request::NoteEnds(number)

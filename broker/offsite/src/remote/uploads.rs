@@ -32,7 +32,7 @@ use ringlog_storage::{Branch, Partition, ReadError, RemotePart};
 
 use super::entries::Mode;
 use super::registry::{Leadership, Link, Remote, TopicReport, Work, durable_end};
-use super::retention;
+use super::{corruption, retention};
 
 /// The work that a log needs next.
 #[derive(Clone, Copy)]
@@ -139,7 +139,9 @@ fn job_of(link: &Link, one: &Leadership) -> Option<Job> {
     match () {
         _ if retention::is_due(link, one) => Some(Job::Retention),
         _ if config.is_copy_paused => None,
-        _ if config.compaction.is_some() && has_garbage() => Some(Job::CompactedCopy),
+        _ if config.compaction.is_some() && has_garbage() && log.quarantined().is_none() => {
+            Some(Job::CompactedCopy)
+        }
         _ => (end < log.log_end() && (is_old || is_full_or_awaited()) && end < uploadable_end(link, log))
             .then_some(Job::Segment),
     }
@@ -175,6 +177,17 @@ async fn work(remote: &Remote, link: &Link, due: &Due) {
 
 /// Reads the next block of a log: about [`BLOCK_BYTES`] of the batches with these offsets, and their end.
 pub async fn read_block(
+    link: &Link,
+    log: &Partition,
+    offsets: Range<i64>,
+) -> Result<(Vec<Bytes>, i64), ReadError> {
+    match read_from_disk(log, offsets.clone()).await {
+        Err(error) => Box::pin(corruption::read_instead(link, log, offsets, block_bytes(log), error)).await,
+        read => read,
+    }
+}
+
+async fn read_from_disk(
     log: &Partition,
     Range { start: mut next, end }: Range<i64>,
 ) -> Result<(Vec<Bytes>, i64), ReadError> {
@@ -214,7 +227,7 @@ async fn upload(
         Error::Unavailable(format!("partition {} of topic `{}`: {why}", log.id().label(), log.topic_name()))
     };
     while next < offsets.end && (packer.bytes() + block_bytes(log)) as u64 <= segment_bytes(log) {
-        let (batches, end) = match read_block(log, next..offsets.end).await {
+        let (batches, end) = match read_block(link, log, next..offsets.end).await {
             Err(ReadError::OutOfRange { .. }) if log.remote_part().is_none_or(|part| part.start > next) => {
                 return Ok(None);
             }
