@@ -6,8 +6,9 @@ use crate::offline::recover::{RemainingCopy, RemainingPartition, Remains};
 use crate::offline::{self, recover};
 use ringlog_broker_commands::failure::Failure;
 use ringlog_broker_commands::output::joined;
-use ringlog_reactor::units::grouped;
+use ringlog_reactor::units::{grouped, period};
 use ringlog_reactor::{say, wall_clock_ms};
+use ringlog_replication::cluster::settings::{REMOTE, Settings};
 
 /// The most partitions that are named one by one.
 const NAMED: usize = 20;
@@ -20,10 +21,13 @@ pub fn delete_topic(data: &Path, name: &str) -> Result<(), Failure> {
 /// Shows what the data directory has stored about its cluster. Makes the directory a cluster of its own only
 /// if the loss is accepted.
 pub fn recover(data: &Path, accepts_loss: bool) -> Result<(), Failure> {
-    let remains = recover::recover(data, accepts_loss).map_err(Failure::said)?;
+    let (remains, settings) = recover::recover_with_settings(data, accepts_loss).map_err(Failure::said)?;
     let Remains { node, others, .. } = &remains;
     if !remains.is_done {
         show(&remains);
+    }
+    if let Some(advice) = about_store(&settings) {
+        say!("{advice}");
     }
     if !accepts_loss && !remains.is_done {
         let message = format!(
@@ -46,6 +50,18 @@ pub fn recover(data: &Path, accepts_loss: bool) -> Result<(), Failure> {
         );
     }
     Ok(())
+}
+
+/// What to do about the object store of the lost cluster, if that has written to one.
+fn about_store(settings: &Settings) -> Option<String> {
+    let store: serde_json::Value = serde_json::from_str(settings.0.get(&format!("{REMOTE}store"))?).ok()?;
+    let url = store["address"]["url"].as_str()?;
+    let keep = period(store["keep_ms"].as_u64()?);
+    (store["mode"] == "active").then(|| {
+        format!(
+            "the object store {url} may have records that this folder lacks, and their offsets are given again. After the start, `ringlog remote status` and the log name them, and `ringlog restore --topic NAME --as NAME-saved --partial` brings them back. They stay until {keep} after `ringlog remote set`"
+        )
+    })
 }
 
 fn show(remains: &Remains) {

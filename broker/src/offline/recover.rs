@@ -29,6 +29,7 @@ use ringlog_protocol::batch::BatchHeader;
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{CoreConfig, fs};
 use ringlog_replication::cluster::command::Command;
+use ringlog_replication::cluster::settings::Settings;
 use ringlog_replication::cluster::spread::{MIN_IN_SYNC_RACKS, min_racks};
 use ringlog_replication::cluster::state::{Cluster, Partition, Topic};
 use ringlog_replication::cluster::survivor::{Remnant, is_complete, survivor};
@@ -119,12 +120,24 @@ pub enum RemainingCopy {
 /// # Errors
 /// If a broker uses the folder, it belongs to no cluster, or it cannot be read.
 pub fn recover(data_dir: &Path, accepts_loss: bool) -> Result<Remains, RecoverError> {
+    recover_with_settings(data_dir, accepts_loss).map(|(remains, _)| remains)
+}
+
+/// As [`recover`]. Also returns the settings of the lost cluster, which name its object store.
+pub(crate) fn recover_with_settings(
+    data_dir: &Path,
+    accepts_loss: bool,
+) -> Result<(Remains, Settings), RecoverError> {
     let data_dir = data_dir.to_path_buf();
-    ringlog_reactor::run(CoreConfig::default(), async move { look(&data_dir, accepts_loss).await })?
+    ringlog_reactor::run(CoreConfig::default(), async move { examine(&data_dir, accepts_loss).await })?
 }
 
 #[doc(hidden)]
 pub async fn look(data_dir: &Path, accepts_loss: bool) -> Result<Remains, RecoverError> {
+    examine(data_dir, accepts_loss).await.map(|(remains, _)| remains)
+}
+
+async fn examine(data_dir: &Path, accepts_loss: bool) -> Result<(Remains, Settings), RecoverError> {
     if !NODE_FILE.exists(data_dir).await? {
         return Err(RecoverError::NoFolder(data_dir.to_path_buf()));
     }
@@ -140,7 +153,7 @@ pub async fn look(data_dir: &Path, accepts_loss: bool) -> Result<Remains, Recove
         ..Remains::default()
     };
     if remains.is_done {
-        return Ok(remains);
+        return Ok((remains, file.recovered().ok().flatten().map(|next| next.settings).unwrap_or_default()));
     }
     let store = OfflineStore::open(data_dir, &metadata.node.known()).await?;
     let known = last_state(&store, &founding, &metadata, &mut remains).await?;
@@ -164,7 +177,7 @@ pub async fn look(data_dir: &Path, accepts_loss: bool) -> Result<Remains, Recove
         file.begin_alone(RandomId::draw(), &next);
         file.store(data_dir).await?;
     }
-    Ok(remains)
+    Ok((remains, known.settings))
 }
 
 /// Loads the file `quorum`. If it is lost, the other files identify this node, which is enough for the new

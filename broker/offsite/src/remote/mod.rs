@@ -27,6 +27,7 @@ mod importing;
 mod journaling;
 mod points;
 mod preparation;
+mod recovered;
 pub mod registry;
 pub mod replica_jobs;
 pub mod requests;

@@ -45,6 +45,7 @@ pub(super) enum Work {
     Collection,
     Preparation,
     Import,
+    Recovery,
 }
 
 /// The connection of a shard to the store of its cluster.
@@ -179,6 +180,9 @@ impl Remote {
             Work::Read => "consumers cannot read an object, see `ringlog remote check`",
             Work::Point => "there is no new restore point",
             Work::Collection => "old objects are not deleted",
+            Work::Recovery => {
+                "this cluster was recovered from one node, and lacks records that the store has"
+            }
             Work::Preparation | Work::Import => "the restore does not go on",
         };
         let message = format!("{what}: {}", error.to_string());

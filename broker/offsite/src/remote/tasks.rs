@@ -11,7 +11,7 @@ use ringlog_storage::RemoteReader;
 
 use super::entries::{Definition, Entry, Mode, Restore};
 use super::registry::{Link, Remote, Work};
-use super::{importing, supervisor, uploads};
+use super::{importing, recovered, supervisor, uploads};
 
 impl Remote {
     /// Starts and ends the tasks when the settings change, for as long as the node runs.
@@ -53,7 +53,7 @@ impl Remote {
         if known.is_none() {
             tasks.clear();
             store.set_remote(None, false);
-            [Work::Upload, Work::Retention, Work::Read, Work::Point, Work::Collection]
+            [Work::Upload, Work::Retention, Work::Read, Work::Point, Work::Collection, Work::Recovery]
                 .into_iter()
                 .for_each(|work| self.forget(work));
         }
@@ -69,6 +69,9 @@ impl Remote {
             let is_active = definition.mode == Mode::Active;
             store.set_remote(Some(Rc::new(link.reader.clone()) as Rc<dyn RemoteReader>), is_active);
             tasks.push(spawn(uploads::run(Rc::clone(self), Rc::clone(&link))));
+            if is_active && definition.cluster != shard.node().cluster {
+                tasks.push(spawn(recovered::watch(Rc::clone(self), Rc::clone(&link))));
+            }
             if is_active && shard.index() == HOME_SHARD {
                 tasks.push(spawn(supervisor::keep_points(Rc::clone(self), Rc::clone(&link))));
             }
