@@ -16,7 +16,7 @@ pub fn free_addresses(count: usize) -> Vec<String> {
 }
 
 pub struct Cluster {
-    data: TempDir,
+    pub data: TempDir,
     /// Where the brokers listen for each other.
     pub nodes: Vec<String>,
     /// Where the brokers listen for clients.

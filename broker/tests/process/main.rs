@@ -16,6 +16,7 @@ mod consume;
 mod crash;
 mod damage;
 mod demo;
+mod elections;
 mod faults;
 mod groups;
 mod helpers;

@@ -6,7 +6,7 @@ use super::*;
 
 impl Machines {
     /// Runs the command on the disk of a node that does not run.
-    async fn recover(&self, node: u32, accepts_loss: bool) -> Remains {
+    pub(super) async fn recover(&self, node: u32, accepts_loss: bool) -> Remains {
         let looking =
             async move { look(&config().data_dir, accepts_loss).await.expect("the folder is whole") };
         self.run_on(node, looking).await

@@ -1,5 +1,6 @@
 //! Clusters with a simulated object store: the invariants T1 to T7 of `docs/testing.md`.
 
+mod losses;
 mod random;
 mod refusals;
 mod restores;
