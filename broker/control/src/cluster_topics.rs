@@ -8,6 +8,7 @@ use ringlog_broker_base::metadata::topic::{Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{
     REPLICAS, ReplicaSettings, SettingChange, change_settings, name_policy,
 };
+use ringlog_broker_base::metadata::topic_defaults::default_min_in_sync;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{now, sleep, timeout, yield_now};
@@ -33,24 +34,10 @@ pub(crate) const DEFAULT_REPLICAS: usize = 3;
 impl Quorum {
     /// Creates topics in the cluster, all at the same time. When this returns, this node knows them.
     pub async fn create_topics(&self, requests: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, TopicError>> {
-        let mut names = Vec::new();
         let mut commands = Vec::new();
-        // Each topic is placed as if the earlier ones existed. Otherwise one node would lead all of them.
-        let mut planned: Option<Cluster> = None;
-        let count = requests.len();
-        for request in requests {
-            // Lets other tasks run while many topics are planned.
-            yield_now().await;
-            let name = request.name.clone();
-            let create = self.plan_topic(request, planned.as_ref()).await;
-            if let Ok(create) = &create
-                && names.len() + 1 < count
-            {
-                let cluster = planned.get_or_insert_with(|| self.cluster().clone());
-                let _ = cluster.apply(create);
-            }
-            names.push((name, create.map(|create| commands.push(create))));
-        }
+        let planned = self.plan_topics(requests).await.into_iter();
+        let names =
+            Vec::from_iter(planned.map(|(name, create)| (name, create.map(|one| commands.push(one)))));
         let mut decisions = self.change_all(&commands).await.into_iter();
         let result = |(name, planned): (String, Result<(), TopicError>)| {
             planned?;
@@ -62,6 +49,40 @@ impl Quorum {
             Ok(Arc::new(describe(&cluster, id, topic)))
         };
         names.into_iter().map(result).collect()
+    }
+
+    /// The topics that [`Quorum::create_topics`] would create. Nothing is changed.
+    pub(crate) async fn check_topics(&self, requests: Vec<NewTopic>) -> Vec<Result<Topic, TopicError>> {
+        let planned = self.plan_topics(requests).await;
+        let mut cluster = self.cluster().clone();
+        let result = |(name, create): (String, Result<Command, TopicError>)| {
+            cluster.apply(&create?).map_err(|refusal| about(refusal.into(), &name))?;
+            let (id, topic) = find_topic(&cluster, &name)?;
+            Ok(describe(&cluster, id, topic))
+        };
+        planned.into_iter().map(result).collect()
+    }
+
+    /// The name of each new topic, and the command that creates it.
+    async fn plan_topics(&self, requests: Vec<NewTopic>) -> Vec<(String, Result<Command, TopicError>)> {
+        let mut all = Vec::new();
+        // Each topic is placed as if the earlier ones existed. Otherwise one node would lead all of them.
+        let mut planned: Option<Cluster> = None;
+        let count = requests.len();
+        for request in requests {
+            // Lets other tasks run while many topics are planned.
+            yield_now().await;
+            let name = request.name.clone();
+            let create = self.plan_topic(request, planned.as_ref()).await;
+            if let Ok(create) = &create
+                && all.len() + 1 < count
+            {
+                let cluster = planned.get_or_insert_with(|| self.cluster().clone());
+                let _ = cluster.apply(create);
+            }
+            all.push((name, create));
+        }
+        all
     }
 
     /// Checks that the cluster has the nodes for a new topic.
@@ -139,34 +160,46 @@ impl Quorum {
     /// If there is no such topic, a setting is not possible, or the cluster cannot decide about it.
     pub async fn alter_topic(&self, name: &str, changes: &[SettingChange]) -> Result<(), TopicError> {
         loop {
-            let (topic, seen) =
-                find_topic(&self.cluster(), name).map(|(id, known)| (id, known.settings.clone()))?;
-            let replicas = fewest_replicas(&self.cluster(), topic);
-            let mut config = seen.others.clone();
-            config.insert(REPLICAS.to_owned(), replicas.to_string());
-            let config = change_settings(&config, changes).map_err(TopicError::Config)?;
-            self.check_level_of(&config).await?;
-            let changes_racks =
-                changes.iter().any(|(key, _)| [MIN_IN_SYNC_RACKS, LEADER_RACKS].contains(&key.as_str()));
-            if changes_racks {
-                let cluster = self.cluster();
-                check_racks(
-                    &cluster,
-                    &config,
-                    cluster.partitions_of(topic).map(|(_, known)| known.target().collect()),
-                )?;
-            }
-            let settings = settings_for(&self.cluster(), config, replicas);
-            match self.change(Command::AlterTopic { topic, seen, settings }).await {
+            let (topic, alter) = self.plan_alteration(name, changes).await?;
+            match self.change(alter).await {
                 // This node has not applied a concurrent change yet.
                 Err(QuorumError::Refused(Refusal::StaleSettings)) => sleep(PEER_RETRY_AFTER).await,
-                Ok(()) if changes_racks => {
+                Ok(()) if changes_racks(changes) => {
                     let moves = order_by_racks(&self.cluster(), topic);
                     return self.begin_moves(&moves).await.map(drop).map_err(TopicError::Quorum);
                 }
                 changed => return changed.map_err(|error| about(error, name)),
             }
         }
+    }
+
+    /// The id of a topic, and the command that changes its settings.
+    pub(crate) async fn plan_alteration(
+        &self,
+        name: &str,
+        changes: &[SettingChange],
+    ) -> Result<(TopicId, Command), TopicError> {
+        let (topic, seen) =
+            find_topic(&self.cluster(), name).map(|(id, known)| (id, known.settings.clone()))?;
+        let replicas = fewest_replicas(&self.cluster(), topic);
+        let mut config = seen.others.clone();
+        config.insert(REPLICAS.to_owned(), replicas.to_string());
+        let config = change_settings(&config, changes).map_err(TopicError::Config)?;
+        self.check_level_of(&config).await?;
+        let cluster = self.cluster();
+        if changes_racks(changes) {
+            let placed = cluster.partitions_of(topic).map(|(_, known)| known.target().collect());
+            check_racks(&cluster, &config, placed)?;
+        }
+        let settings = settings_for(&cluster, config, replicas);
+        Ok((topic, Command::AlterTopic { topic, seen, settings }))
+    }
+
+    /// Checks that [`Quorum::grow_topics`] would add these partitions. Nothing is changed.
+    pub(crate) fn check_growth(&self, wanted: &Growth) -> Result<(), TopicError> {
+        let mut cluster = self.cluster().clone();
+        let grow = plan_growth(&cluster, wanted)?;
+        cluster.apply(&grow).map(drop).map_err(|refusal| about(refusal.into(), &wanted.name))
     }
 
     /// Chooses `min.insync.replicas` of a topic again after a move. It may have been capped at the earlier
@@ -236,6 +269,10 @@ impl Quorum {
         };
         names.iter().zip(found).map(result).collect()
     }
+}
+
+fn changes_racks(changes: &[SettingChange]) -> bool {
+    changes.iter().any(|(key, _)| [MIN_IN_SYNC_RACKS, LEADER_RACKS].contains(&key.as_str()))
 }
 
 /// The number of nodes, including those that do not run now. Otherwise a topic could have too few replicas
@@ -362,11 +399,6 @@ fn settings_for(cluster: &Cluster, mut config: BTreeMap<String, String>, replica
     let wanted = ReplicaSettings::of(&config).min_in_sync.unwrap_or(default_min_in_sync(replicas));
     // As in Kafka, a record never needs more replicas than there are.
     TopicSettings { min_insync: wanted.min(replicas), ..settings(config, replicas, wanted) }
-}
-
-/// The default of `min.insync.replicas`: more than half of the replicas.
-pub fn default_min_in_sync(replicas: u32) -> u32 {
-    replicas / 2 + 1
 }
 
 fn about(error: QuorumError, topic: &str) -> TopicError {

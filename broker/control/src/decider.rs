@@ -17,6 +17,7 @@ use crate::controller::{Controller, TopicError};
 use crate::group_checks::check_entries;
 use crate::quorum::Quorum;
 use crate::quorum_error::QuorumError;
+use crate::topic_checks::{Room, logs_of};
 
 /// Who decides: the controller of a single node, or the metadata quorum. Only on the controller's shard.
 #[derive(Clone, Copy)]
@@ -39,6 +40,38 @@ impl Decider<'_> {
         match self {
             Decider::Alone(_) => Ok(()),
             Decider::Cluster(quorum) => quorum.check_placement(request),
+        }
+    }
+
+    /// The topics that [`Decider::create_topics`] would create. Nothing is changed.
+    #[boxed]
+    pub async fn check_topics(&self, requests: Vec<NewTopic>) -> Vec<Result<Topic, TopicError>> {
+        match self {
+            Decider::Alone(controller) => {
+                let mut room = Room::of(&controller.metadata());
+                requests.into_iter().map(|request| room.take(request)).collect()
+            }
+            Decider::Cluster(quorum) => quorum.check_topics(requests).await,
+        }
+    }
+
+    /// Checks that [`Decider::alter_topics`] would make this change.
+    #[boxed]
+    pub async fn check_alteration(&self, wanted: &Alteration) -> Result<(), TopicError> {
+        match self {
+            Decider::Alone(controller) => controller.altered(wanted).map(drop),
+            Decider::Cluster(quorum) => quorum.plan_alteration(&wanted.name, &wanted.changes).await.map(drop),
+        }
+    }
+
+    /// Checks that [`Decider::grow_topics`] would add these partitions.
+    pub fn check_growth(self, wanted: &Growth) -> Result<(), TopicError> {
+        match self {
+            Decider::Alone(controller) => {
+                let taken = logs_of(&controller.metadata());
+                controller.plan_growth(wanted, taken).map(drop)
+            }
+            Decider::Cluster(quorum) => quorum.check_growth(wanted),
         }
     }
 

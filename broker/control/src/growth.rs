@@ -5,6 +5,7 @@
 
 use ringlog_broker_base::limits::MOVES_CHECKED_EVERY;
 use ringlog_broker_base::metadata::topic_config::ReplicaSettings;
+use ringlog_broker_base::metadata::topic_defaults::default_min_in_sync;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::command::Command;
@@ -16,7 +17,7 @@ use ringlog_replication::quorum::membership::{MAX_VOTERS, VoterChange};
 use ringlog_replication::quorum::message::Event;
 use ringlog_replication::quorum::voter::{NodeId, Voter, Voters};
 
-use crate::cluster_topics::{default_min_in_sync, fewest_replicas, internal_replicas};
+use crate::cluster_topics::{fewest_replicas, internal_replicas};
 use crate::local_topics::settings;
 use crate::quorum::Quorum;
 

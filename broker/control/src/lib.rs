@@ -18,7 +18,7 @@
 
 pub mod access;
 mod apply_log;
-mod at_once;
+pub mod at_once;
 mod cluster_groups;
 pub mod cluster_topics;
 mod contact;

@@ -100,7 +100,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     (
         "broker/commands",
         "ringlog-broker-commands",
-        &[BASE, CONTROL, HTTP, "ringlog-broker-admin", "ringlog-client", "ringlog-flags"],
+        &[BASE, HTTP, "ringlog-broker-admin", "ringlog-client", "ringlog-flags"],
     ),
     ("broker/demo", "ringlog-broker-demo", &["ringlog-client"]),
     (

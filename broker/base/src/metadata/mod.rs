@@ -21,6 +21,7 @@ pub mod stopped_file;
 pub mod this_node;
 pub mod topic;
 pub mod topic_config;
+pub mod topic_defaults;
 pub mod topic_table;
 
 #[cfg(test)]

@@ -65,6 +65,21 @@ impl ReplicaSettings {
 /// A new value for a setting, by its key; `None` for the default.
 pub type SettingChange = (String, Option<String>);
 
+/// Applies changes to settings, and checks nothing.
+pub fn with_changes(
+    settings: &BTreeMap<String, String>,
+    changes: &[SettingChange],
+) -> BTreeMap<String, String> {
+    let mut changed = settings.clone();
+    for (key, value) in changes {
+        match value {
+            Some(value) => changed.insert(key.clone(), value.clone()),
+            None => changed.remove(key),
+        };
+    }
+    changed
+}
+
 /// The settings of a topic after these changes.
 ///
 /// # Errors
@@ -73,16 +88,10 @@ pub fn change_settings(
     settings: &BTreeMap<String, String>,
     changes: &[SettingChange],
 ) -> Result<BTreeMap<String, String>, String> {
-    let mut changed = settings.clone();
-    for (key, value) in changes {
-        if !is_kept(key) {
-            find_setting(key)?;
-        }
-        match value {
-            Some(value) => changed.insert(key.clone(), value.clone()),
-            None => changed.remove(key),
-        };
+    for (key, _) in changes.iter().filter(|(key, _)| !is_kept(key)) {
+        find_setting(key)?;
     }
+    let changed = with_changes(settings, changes);
     check_kept(changes.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))))?;
     if partition_config(&changed)?.ack != partition_config(settings)?.ack {
         return Err(
@@ -333,7 +342,7 @@ pub struct Described {
     pub is_set: bool,
 }
 
-/// All settings of a topic, in the order of their keys.
+/// All settings of a topic in a cluster without an object store, in the order of their keys.
 pub fn describe_settings(settings: &BTreeMap<String, String>) -> Vec<Described> {
     let config = read_settings(settings).expect("checked when the topic was made, or read");
     let honoured = SETTINGS

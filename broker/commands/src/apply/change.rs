@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use ringlog_broker_base::metadata::topic_config::{MIN_IN_SYNC, SettingChange};
+use ringlog_broker_base::metadata::topic_defaults::default_of;
 use ringlog_client::access::{Entity, Name, Permission, Rate, ResourceKind, Rule};
 use ringlog_client::{Admin, AdminError, block_on};
 use ringlog_reactor::escape::one_line;
@@ -13,11 +14,11 @@ use serde_json::{Value, json};
 
 use super::file::{Kind, RATES};
 use super::present::REQUESTS_TOGETHER;
-use super::values::{Settings, default_of, limit_text, with_unit};
+use super::values::{Settings, limit_text, with_unit};
 use crate::output::counted;
 
 /// The library sends this many ACLs in one request, so they have one outcome.
-const ACLS_TOGETHER: usize = 200;
+pub const ACLS_TOGETHER: usize = 200;
 /// How often progress is printed. Creating thousands of topics takes minutes.
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
@@ -121,7 +122,7 @@ impl Change {
         }
     }
 
-    fn rule(&self) -> Option<&Rule> {
+    pub fn rule(&self) -> Option<&Rule> {
         match self {
             Change::AddAcl(rule) | Change::RemoveAcl(rule) => Some(rule),
             _ => None,

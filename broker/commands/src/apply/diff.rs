@@ -1,10 +1,12 @@
-//! Compares a file with a cluster. This does no I/O.
+//! Compares a file with a cluster. This does no I/O. It refuses only what it can tell by itself, also for a
+//! broker that cannot validate; `validate.rs` asks the broker.
 
 use std::collections::BTreeSet;
 
 use ringlog_broker_base::metadata::topic_config::{
     REPLICAS, change_settings, check_new, has_no_effect, partition_config,
 };
+use ringlog_broker_base::metadata::topic_defaults::meaning;
 use ringlog_broker_base::security::typed_acls::{check_name, in_usual_form};
 use ringlog_client::access::{Pattern, ResourceKind, Rule};
 use ringlog_reactor::cold::{ColdCollect, ColdSort};
@@ -12,7 +14,7 @@ use ringlog_reactor::cold::{ColdCollect, ColdSort};
 use super::change::{Change, NewValue};
 use super::file::{Kind, Mistake, Wanted, WantedTopic, refused_setting};
 use super::present::{Present, PresentTopic};
-use super::values::{Settings, meaning};
+use super::values::Settings;
 use crate::output::counted;
 
 /// The differences between a file and a cluster.
@@ -233,6 +235,14 @@ mod tests {
             let found = diff(&topic(&format!("settings = {{ {typed} }}")), &cluster(&[stored]));
             assert_eq!(found.unwrap().changes, [], "{typed}");
         }
+    }
+
+    #[test]
+    fn a_copy_that_is_switched_off_differs_from_the_default() {
+        let off = diff(&topic("settings.remote.storage.enable = false"), &cluster(&[])).unwrap();
+        assert_eq!(off.changes[0].to_string(), "~ topic t\n    remote.storage.enable: (default) -> false");
+        let on = diff(&topic(""), &cluster(&[("remote.storage.enable", "false")])).unwrap();
+        assert_eq!(on.changes[0].to_string(), "~ topic t\n    remote.storage.enable: false -> (default)");
     }
 
     #[test]

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use ringlog_broker_base::metadata::topic_config::{MIN_IN_SYNC, REPLICAS};
+use ringlog_broker_base::metadata::topic_defaults::default_of;
 use ringlog_client::access::{Entity, Name, Operation, Pattern, Permission, ResourceKind, Rule};
 use ringlog_reactor::escape;
 use ringlog_security::access::Principal;
 
 use super::file::{RATES, RESOURCES};
 use super::present::{Present, PresentTopic};
-use super::values::{default_of, limit_text, with_unit};
+use super::values::{limit_text, with_unit};
 use crate::output::joined;
 
 /// The text of the file.

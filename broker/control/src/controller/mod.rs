@@ -247,19 +247,21 @@ impl Controller {
         self.store_cluster(cluster, Space::Free).await
     }
 
+    /// A topic as it would be with other settings.
+    pub(crate) fn altered(&self, Alteration { name, changes }: &Alteration) -> Result<Topic, TopicError> {
+        let known = self.visible_topic(name)?;
+        let config = change_settings(&known.config, changes).map_err(TopicError::Config)?;
+        check_alone(&config)?;
+        Ok(Topic { config, ..known })
+    }
+
     /// Changes settings of different topics. The changes that are possible are made together.
     pub async fn alter(&self, wanted: &[Alteration]) -> Vec<Result<(), TopicError>> {
         let _turn = match self.take_turn().await {
             Ok(turn) => turn,
             Err(error) => return vec![Err(error); wanted.len()],
         };
-        let check = |Alteration { name, changes }: &Alteration| {
-            let known = self.visible_topic(name)?;
-            let config = change_settings(&known.config, changes).map_err(TopicError::Config)?;
-            check_alone(&config)?;
-            Ok(Topic { config, ..known })
-        };
-        let checked: Vec<Result<Topic, TopicError>> = wanted.iter().map(check).collect();
+        let checked: Vec<Result<Topic, TopicError>> = wanted.iter().map(|one| self.altered(one)).collect();
         let changed: Vec<Topic> = checked.iter().flatten().cloned().collect();
         // New settings may free space, so the change may use the reserve.
         let made = if changed.is_empty() { Ok(()) } else { self.replace(changed, Space::Reserved).await };
@@ -305,24 +307,30 @@ impl Controller {
         let mut grown = Vec::new();
         let mut checked = Vec::new();
         let mut taken = logs_of(&self.metadata.borrow());
-        for Growth { name, partitions, .. } in wanted {
-            let check = || {
-                let known = self.visible_topic(name)?;
-                let count = added_partitions(name, known.partitions, *partitions)?;
-                let logs = self.hosted(known.id).map_or(Logs::Records, |hosted| hosted.logs());
-                check_room(taken, count * logs.count())?;
-                Ok((known, count, logs))
-            };
-            checked.push(check().map(|(known, count, logs)| {
+        for one in wanted {
+            checked.push(self.plan_growth(one, taken).map(|(known, count, logs)| {
                 taken += (count * logs.count()) as usize;
                 let ranges = vec![(known.partitions, count)];
                 let added =
                     Arc::new(HostedTopic { partitions: ranges, ..HostedTopic::of(&known) }.with_logs(logs));
-                grown.push((Topic { partitions: *partitions, ..known }, added));
+                grown.push((Topic { partitions: one.partitions, ..known }, added));
             }));
         }
         let made = self.add_to(&grown).await;
         checked.into_iter().map(|checked| checked.and_then(|()| made.clone())).collect()
+    }
+
+    /// A topic that is to grow, how many partitions it gains, and their logs. The node has `taken` logs.
+    pub(crate) fn plan_growth(
+        &self,
+        wanted: &Growth,
+        taken: usize,
+    ) -> Result<(Topic, u32, Logs), TopicError> {
+        let known = self.visible_topic(&wanted.name)?;
+        let count = added_partitions(&wanted.name, known.partitions, wanted.partitions)?;
+        let logs = self.hosted(known.id).map_or(Logs::Records, |hosted| hosted.logs());
+        check_room(taken, count * logs.count())?;
+        Ok((known, count, logs))
     }
 
     /// Creates the added partitions, and then stores the grown topics.

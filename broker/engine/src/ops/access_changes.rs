@@ -182,14 +182,26 @@ fn keep_old_password(
     Ok(())
 }
 
+/// Checks that [`change`] would make these changes.
+#[boxed]
+pub async fn validate(shard: &Shard, caller: &Caller, changes: &[Change]) -> Result<(), NotChanged> {
+    catch_up(shard).await;
+    changes.iter().try_for_each(|one| check_change(shard, caller, one).map(drop))?;
+    if changes.is_empty() { Ok(()) } else { check_storable(shard, changes).await }
+}
+
 #[boxed]
 pub async fn store(_: ByBroker, shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {
+    check_storable(shard, changes).await?;
+    shard.decider().change_access(changes).await.map_err(NotChanged::of)
+}
+
+async fn check_storable(shard: &Shard, changes: &[Change]) -> Result<(), NotChanged> {
     let decider = shard.decider();
     if !decider.can_store_access().await {
         return Err(NotChanged::of(ErrorKind::LevelTooLow));
     }
-    decider.with_access(|entries| check_room(entries, changes, decider.bytes_of_groups()))?;
-    decider.change_access(changes).await.map_err(NotChanged::of)
+    decider.with_access(|entries| check_room(entries, changes, decider.bytes_of_groups()))
 }
 
 fn check_room(entries: &Entries, changes: &[Change], of_groups: usize) -> Result<(), NotChanged> {

@@ -13,7 +13,6 @@ use ringlog_replication::cluster::state::{Cluster, Node, Partition, PartitionId}
 use crate::shard::state::Shard;
 
 pub use ringlog_broker_cluster::replica::role::cluster_id;
-pub use ringlog_broker_control::cluster_topics::default_min_in_sync;
 
 /// A view of the cluster. It must not be kept while a task waits.
 pub struct Layout<'a> {

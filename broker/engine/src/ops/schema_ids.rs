@@ -14,10 +14,8 @@
 use std::collections::BTreeMap;
 
 use ringlog_broker_base::limits::MAX_SCHEMA_IDS_IN_A_BATCH;
-use ringlog_broker_base::metadata::topic_config::is_schema_demand;
 use ringlog_protocol::batch::RecordIter;
 use ringlog_protocol::batch::compact::open;
-use ringlog_protocol::internal_topics::{SCHEMAS_TOPIC, is_internal};
 use ringlog_protocol::schema_id;
 use ringlog_reactor::boxed;
 use ringlog_storage::SchemaDemand;
@@ -26,7 +24,7 @@ use super::error::{ErrorKind, HasKind};
 use crate::shard::known_schemas::Part;
 use crate::shard::state::Shard;
 
-const NO_REGISTRY: &str = "has no schema registry; start all brokers with `--registry on`";
+pub(super) const NO_REGISTRY: &str = "has no schema registry; start all brokers with `--registry on`";
 
 /// Why a batch is refused by a topic that demands schema ids. Records are counted from 0 in their batch.
 #[derive(Debug, thiserror::Error)]
@@ -157,23 +155,5 @@ pub(super) fn log_refusal(shard: &Shard, topic: u64, error: &SchemaError) {
         && shard.known_schemas().may_log()
     {
         tracing::warn!(topic = topic.name, "a batch is refused: {error}");
-    }
-}
-
-/// Refuses new settings that demand schema ids where no record could pass.
-pub(super) fn check_settings<'a>(
-    shard: &Shard,
-    topic: &str,
-    settings: impl IntoIterator<Item = (&'a String, &'a String)>,
-) -> Result<(), String> {
-    let Some((key, _)) = settings.into_iter().find(|(key, value)| is_schema_demand(key, value)) else {
-        return Ok(());
-    };
-    match shard.security().node().registry.get() {
-        _ if is_internal(topic) || topic == SCHEMAS_TOPIC => {
-            Err(format!("`{topic}` cannot have `{key}`, because its records have no schema ids"))
-        }
-        None => Err(format!("`{key}` needs a registry, and this broker {NO_REGISTRY}")),
-        Some(_) => Ok(()),
     }
 }

@@ -7,17 +7,13 @@ use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::metadata::group::Logs;
 use ringlog_broker_base::metadata::remote_config::is_copied;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
-use ringlog_broker_base::metadata::topic_config::{
-    MIRROR_NAME, QUEUE_NAME, SettingChange, is_followed, is_of_mirror,
-};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_base::security::throttle::Throttle;
 use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_control::inside::{ByBroker, Inside};
-use ringlog_broker_control::topic_checks::{added_partitions, check_request};
+use ringlog_broker_control::topic_checks::added_partitions;
 use ringlog_protocol::internal_topics::is_internal;
 use ringlog_reactor::boxed;
-use ringlog_replication::cluster::settings::mirror_key;
 use ringlog_security::access::{Rate, Resource};
 use ringlog_storage::{Partition, PartitionId};
 
@@ -26,7 +22,7 @@ use super::backup::BackupService;
 use super::entries::catch_up;
 use super::error::{ErrorKind, HasKind};
 use super::permissions::to;
-use super::{remote_settings, schema_ids};
+use super::topic_settings::{self, Asker, merge, mirror_of, valid};
 use crate::ops::last_resort::LastResort;
 use crate::ops::owners::{elsewhere, named, not_created, readable};
 use crate::shard::state::Shard;
@@ -113,10 +109,11 @@ pub fn list(shard: &Shard, names: Option<Vec<String>>) -> Listing {
     listing
 }
 
-/// Creates a topic for the broker itself. Any core may call this.
+/// Creates a topic for the broker itself or one of its gateways. Any core may call this.
 pub(crate) async fn create_anywhere(shard: &Shard, request: NewTopic) -> Result<(), TopicError> {
-    let create =
-        async move |home: Rc<Shard>| home.decider().create_topics(vec![request]).await.remove(0).map(drop);
+    let create = async move |home: Rc<Shard>| {
+        topic_settings::create(ByBroker, &home, Asker::Gateway, vec![request]).await.remove(0).map(drop)
+    };
     shard.cores().call(HOME_SHARD, create).await.unwrap_or(Err(TopicError::Stopping))
 }
 
@@ -146,46 +143,21 @@ pub async fn create_all(
     caller: &Arc<Caller>,
     requests: Vec<Allowed<to::CreateTopic, NewTopic>>,
 ) -> Vec<Result<Arc<Topic>, TopicError>> {
-    let checked = Vec::from_iter(requests.iter().map(|new| check_new_settings(shard, new)));
-    let requests = valid(requests, &checked);
     let topics = requests.iter().map(|new| (new.name.clone(), new.partitions)).collect();
-    merge(checked, mutate(shard, caller, ("create", topics), shard.decider().create_topics(requests)).await)
+    let create = topic_settings::create(ByBroker, shard, Asker::Client, without_proofs(requests));
+    mutate(shard, caller, ("create", topics), create).await
 }
 
-fn check_new_settings(shard: &Shard, new: &NewTopic) -> Result<(), TopicError> {
-    if let Some(key) = new.config.keys().find(|key| is_of_mirror(key)) {
-        return Err(TopicError::Config(format!("only a mirror sets `{key}`; see `ringlog mirror create`")));
-    }
-    if new.config.contains_key(QUEUE_NAME) {
-        return Err(TopicError::Config(only_by_gateway()));
-    }
-    remote_settings::check_new(shard, new).map_err(TopicError::Config)?;
-    schema_ids::check_settings(shard, &new.name, &new.config).map_err(TopicError::Config)
+/// The topics that [`create_all`] would create, with the id 0. Nothing is changed.
+pub async fn validate_new(
+    shard: &Shard,
+    requests: Vec<Allowed<to::CreateTopic, NewTopic>>,
+) -> Vec<Result<Arc<Topic>, TopicError>> {
+    topic_settings::validate_new(ByBroker, shard, Asker::Client, without_proofs(requests)).await
 }
 
-fn only_by_gateway() -> String {
-    format!("only the broker sets `{QUEUE_NAME}`, when a client of AMQP or STOMP declares a queue")
-}
-
-/// The requests that have passed their checks, without their proofs.
-fn valid<A, T>(all: Vec<Allowed<A, T>>, checked: &[Result<(), TopicError>]) -> Vec<T> {
-    all.into_iter()
-        .zip(checked)
-        .filter(|(_, checked)| checked.is_ok())
-        .map(|(one, _)| one.into_inner())
-        .collect()
-}
-
-/// The results of all requests, from their checks and the results of the [`valid`] ones.
-fn merge<T>(
-    checked: Vec<Result<(), TopicError>>,
-    made: Vec<Result<T, TopicError>>,
-) -> Vec<Result<T, TopicError>> {
-    let mut made = made.into_iter();
-    let result = |checked: Result<(), TopicError>| {
-        checked.and_then(|()| made.next().expect("each valid request has a result"))
-    };
-    checked.into_iter().map(result).collect()
+fn without_proofs<A, T>(all: Vec<Allowed<A, T>>) -> Vec<T> {
+    all.into_iter().map(Allowed::into_inner).collect()
 }
 
 /// Whether so many changes wait that a client should try again later. Only on the controller's shard.
@@ -215,42 +187,12 @@ fn partitions_of(shard: &Shard, name: &str) -> u32 {
     named(shard, name).map_or(0, |topic| topic.partitions)
 }
 
-/// Checks a request for a new topic, as far as that is possible without creating it.
-pub fn check(shard: &Shard, request: &Allowed<to::CreateTopic, NewTopic>) -> Result<(), TopicError> {
-    check_request(request)?;
-    check_new_settings(shard, request)?;
-    match shard.topics().borrow().get(&request.name) {
-        Some(topic) => Err(TopicError::Exists(topic.name.clone())),
-        None => shard.decider().check_placement(request),
-    }
-}
-
-/// The mirror that writes to a topic, if it still exists.
-fn mirror_of(shard: &Shard, topic: &str) -> Option<String> {
-    let name = named(shard, topic)?.config.get(MIRROR_NAME)?.clone();
-    shard.with_settings(ByBroker, |settings| settings.has(&mirror_key(&name))).then_some(name)
-}
-
-/// Checks what this node must have for new settings of a topic. It does not check their values.
-pub fn check_alteration(shard: &Shard, topic: &str, changes: &[SettingChange]) -> Result<(), TopicError> {
-    let mirror = mirror_of(shard, topic);
-    for (key, value) in changes {
-        let why = match &mirror {
-            Some(name) if is_followed(key) => format!(
-                "mirror `{name}` takes `{key}` from its source; use `ringlog mirror alter {name} --set {key}=VALUE`"
-            ),
-            Some(name) if is_of_mirror(key) => format!("`{key}` stays until `ringlog mirror promote {name}`"),
-            None if is_of_mirror(key) && value.is_some() => {
-                format!("only a mirror sets `{key}`; see `ringlog mirror create`")
-            }
-            _ if key == QUEUE_NAME && value.is_some() => only_by_gateway(),
-            _ => continue,
-        };
-        return Err(TopicError::Config(why));
-    }
-    remote_settings::check_changes(shard, topic, changes).map_err(TopicError::Config)?;
-    let set = changes.iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
-    schema_ids::check_settings(shard, topic, set).map_err(TopicError::Config)
+/// Checks that [`alter_all`] would make a change. Returns warnings about its effect.
+pub async fn validate_alteration(
+    shard: &Shard,
+    wanted: &Allowed<to::AlterTopicConfigs, Alteration>,
+) -> Result<Vec<String>, TopicError> {
+    topic_settings::validate_alteration(ByBroker, shard, Asker::Client, wanted).await
 }
 
 /// Changes settings of different topics. Many topics take about as long as one. Returns the results in order.
@@ -260,18 +202,21 @@ pub async fn alter_all(
     caller: &Caller,
     wanted: Vec<Allowed<to::AlterTopicConfigs, Alteration>>,
 ) -> Vec<Result<(), TopicError>> {
-    let checked = Vec::from_iter(wanted.iter().map(|one| check_alteration(shard, &one.name, &one.changes)));
-    let wanted = &valid(wanted, &checked);
-    let results = shard.decider().alter_topics(wanted).await;
+    let wanted = without_proofs(wanted);
+    let results = topic_settings::alter(ByBroker, shard, Asker::Client, &wanted).await;
     for (one, _) in wanted.iter().zip(&results).filter(|(_, result)| result.is_ok()) {
         shard.security().audit.changed(caller, "alter-configs", Resource::topic(&one.name));
     }
-    merge(checked, results)
+    results
 }
 
-/// Checks whether a topic can have the requested number of partitions, as far as that is possible without a
-/// change.
-pub fn check_growth(shard: &Shard, wanted: &Allowed<to::AddPartitions, Growth>) -> Result<(), TopicError> {
+/// Checks that [`grow_all`] would add these partitions.
+pub fn validate_growth(shard: &Shard, wanted: &Allowed<to::AddPartitions, Growth>) -> Result<(), TopicError> {
+    check_growth(shard, wanted)?;
+    shard.decider().check_growth(wanted)
+}
+
+fn check_growth(shard: &Shard, wanted: &Growth) -> Result<(), TopicError> {
     let (name, partitions) = (&wanted.name, wanted.partitions);
     if is_internal(name) {
         let words =
@@ -295,11 +240,16 @@ pub async fn grow_all(
     wanted: Vec<Allowed<to::AddPartitions, Growth>>,
 ) -> Vec<Result<(), TopicError>> {
     let checked: Vec<_> = wanted.iter().map(|one| check_growth(shard, one)).collect();
-    let valid = valid(wanted, &checked);
+    let valid = valid(without_proofs(wanted), &checked);
     let added = |one: &Growth| (one.name.clone(), one.partitions - partitions_of(shard, &one.name));
     let decider = shard.decider();
     let grow = decider.grow_topics(&valid);
     merge(checked, mutate(shard, caller, ("alter", valid.iter().map(added).collect()), grow).await)
+}
+
+/// Checks that [`delete_all`] would delete a topic.
+pub fn validate_deletion(shard: &Shard, name: &Allowed<to::DeleteTopic, String>) -> Result<(), TopicError> {
+    named(shard, name).map(drop).ok_or_else(|| TopicError::Unknown(name.to_string()))
 }
 
 /// Deletes topics and all their records. Many topics take about as long as one. Returns the results in order.

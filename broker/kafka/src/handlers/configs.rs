@@ -8,10 +8,10 @@ use ringlog_broker_base::config::{ListenerConfig, Mode};
 use ringlog_broker_base::limits::{MAX_METADATA_BYTES, MAX_TRANSACTION_MS, OFFSETS_KEPT_MS};
 use ringlog_broker_base::metadata::topic::{Alteration, Topic};
 use ringlog_broker_base::metadata::topic_config::{
-    Described, REPLICAS, SettingChange, change_settings, describe_settings, is_list, is_own,
+    Described, REPLICAS, SettingChange, describe_settings, is_list, is_own,
 };
+use ringlog_broker_base::metadata::topic_defaults::default_min_in_sync;
 use ringlog_broker_engine::coordinators::groups::classic;
-use ringlog_broker_engine::ops::remote_settings;
 use ringlog_broker_kafka_connection::brokers::own_id;
 use ringlog_broker_kafka_connection::client::{Call, Core};
 use ringlog_broker_kafka_connection::errors::{
@@ -20,9 +20,9 @@ use ringlog_broker_kafka_connection::errors::{
 
 use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::error::TopicError;
-use ringlog_broker_engine::ops::layout::{Layout, default_min_in_sync};
+use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::ops::permissions::to;
-use ringlog_broker_engine::ops::{operation, topics};
+use ringlog_broker_engine::ops::{operation, topic_settings, topics};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::messages::describe_configs_request::DescribeConfigsResource;
 use ringlog_kafka::messages::describe_configs_response::{
@@ -120,7 +120,7 @@ fn settings_of(call: &Call, resource: &DescribeConfigsResource) -> Result<Vec<De
     let mut settings = match resource.resource_type {
         TOPIC => {
             let (table, name) = (core.shard.topics().borrow(), &resource.resource_name);
-            remote_settings::describe(&core.shard, table.get(name).ok_or_else(|| for_missing_topic(name))?)
+            topic_settings::describe(&core.shard, table.get(name).ok_or_else(|| for_missing_topic(name))?)
         }
         // Without a number, these are the settings that clients have changed on all brokers.
         BROKER if resource.resource_name.is_empty() => move_rates::describe(&core.shard, ""),
@@ -329,21 +329,21 @@ async fn change_all(
         let mut seen = BTreeSet::new();
         let different = (results.len()..names.len()).take_while(|at| seen.insert(&names[*at]));
         let planned: Vec<Planned> = different.map(plan).collect();
-        let valid = planned.iter().flatten().flatten().filter_map(|(target, changes)| match target {
-            Target::Topic(topic) => Some((topic, changes)),
+        let wanted = planned.iter().flatten().flatten().filter_map(|(target, changes)| match target {
+            Target::Topic(topic) => {
+                Some(topic.with(Alteration { name: topic.name.clone(), changes: changes.clone() }))
+            }
             Target::Group(_) | Target::Cluster(_) => None,
         });
+        let wanted = Vec::from_iter(wanted);
         let made: Vec<Result<(), TopicError>> = if only_check {
-            let checked = valid.map(|(topic, changes)| {
-                change_settings(&topic.config, changes).map_err(TopicError::Config)?;
-                topics::check_alteration(call.shard(), &topic.name, changes)
-            });
-            checked.collect()
+            let mut validated = Vec::new();
+            for one in &wanted {
+                validated.push(topics::validate_alteration(call.shard(), one).await.map(drop));
+            }
+            validated
         } else {
-            let wanted = valid.map(|(topic, changes)| {
-                topic.with(Alteration { name: topic.name.clone(), changes: changes.clone() })
-            });
-            topics::alter_all(call.shard(), &call.caller, wanted.collect()).await
+            topics::alter_all(call.shard(), &call.caller, wanted).await
         };
         let mut made = made.into_iter();
         for planned in planned {

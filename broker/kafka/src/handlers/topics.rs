@@ -1,17 +1,16 @@
 //! CreateTopics, CreatePartitions and DeleteTopics. They run on the controller's core.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use ringlog_broker_base::limits::MAX_REPLICAS;
 use ringlog_broker_base::metadata::topic::{Growth, NewTopic, Topic};
-use ringlog_broker_base::metadata::topic_config::{REPLICAS, describe_settings, is_own};
+use ringlog_broker_base::metadata::topic_config::{REPLICAS, is_own};
 use ringlog_broker_engine::coordinators::topic_id::{topic_of, uuid_of};
 use ringlog_broker_engine::ops::access::{Allowed, check};
 use ringlog_broker_engine::ops::error::{QuorumError, TopicError};
 use ringlog_broker_engine::ops::layout::Layout;
 use ringlog_broker_engine::ops::permissions::to;
-use ringlog_broker_engine::ops::topics;
+use ringlog_broker_engine::ops::{topic_settings, topics};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_broker_kafka_connection::brokers::{node_of, own_id};
 use ringlog_broker_kafka_connection::client::Call;
@@ -39,7 +38,7 @@ pub async fn create(call: &Call, asked: CreateTopicsRequest) -> CreateTopicsResp
     let (new, valid) = read_each(asked.topics, |topic| &topic.name, |topic| read_new(call, topic));
     let shard = call.shard();
     let made = match asked.validate_only {
-        true => valid.into_iter().map(|topic| check_only(shard, topic)).collect(),
+        true => topics::validate_new(shard, valid).await,
         false => topics::create_all(shard, &call.caller, valid).await,
     };
     let mut made = made.into_iter().map(|made| made.map_err(refuse_new));
@@ -148,12 +147,6 @@ fn read_new(call: &Call, asked: CreatableTopic) -> Result<Allowed<to::CreateTopi
     Ok(name.with(NewTopic { name: asked.name.to_string(), partitions, config, nodes: nodes.collect() }))
 }
 
-fn check_only(shard: &Shard, new: Allowed<to::CreateTopic, NewTopic>) -> Result<Arc<Topic>, TopicError> {
-    topics::check(shard, &new)?;
-    let NewTopic { name, partitions, config, .. } = new.into_inner();
-    Ok(Arc::new(Topic { id: 0, name, partitions, config }))
-}
-
 fn refuse_new(error: TopicError) -> Refusal {
     match &error {
         TopicError::TooFewNodes { .. } | TopicError::AllDrained => {
@@ -170,7 +163,7 @@ fn describe(call: &Call, result: CreatableTopicResult, topic: &Topic) -> Creatab
     if version < 5 {
         return result;
     }
-    let configs = describe_settings(&topic.config).into_iter().map(|setting| {
+    let configs = topic_settings::describe(call.shard(), topic).into_iter().map(|setting| {
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_static_str(setting.key))
             .with_config_source(source(&setting))
@@ -192,7 +185,7 @@ fn describe(call: &Call, result: CreatableTopicResult, topic: &Topic) -> Creatab
 pub async fn grow(call: &Call, asked: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let (all, valid) = read_each(asked.topics, |topic| &topic.name, |topic| read_growth(call, &topic));
     let grown = match asked.validate_only {
-        true => valid.iter().map(|one| topics::check_growth(call.shard(), one)).collect(),
+        true => valid.iter().map(|one| topics::validate_growth(call.shard(), one)).collect(),
         false => topics::grow_all(call.shard(), &call.caller, valid).await,
     };
     let mut grown = grown.into_iter().map(|grown| grown.map_err(refuse_new));

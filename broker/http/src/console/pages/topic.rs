@@ -1,6 +1,7 @@
 //! One topic, and its tabs.
 
-use ringlog_broker_base::metadata::topic_config::{REPLICAS, describe_settings};
+use ringlog_broker_base::metadata::topic_config::REPLICAS;
+use ringlog_broker_base::metadata::topic_defaults::in_effect;
 use ringlog_client::access::{Operation, Resource, ResourceKind};
 
 use super::{access, groups, record, records, schemas};
@@ -165,7 +166,8 @@ async fn settings(visit: &Visit, topic: &Description) -> Result<Table, Problem> 
     let (name, config) = (&*topic.topic.name, &topic.topic.config);
     visit.needs(Operation::DescribeConfigs, Resource::topic(name)).await?;
     let refusal = visit.cannot(Operation::AlterConfigs, Resource::topic(name)).await;
-    let usual = describe_settings(config).into_iter().filter(|one| !config.contains_key(one.key));
+    let has_store = visit.survey.figures.values().any(|node| node.remote.is_some());
+    let usual = in_effect(name, config, has_store).into_iter().filter(|one| !config.contains_key(one.key));
     let all = config.iter().map(|(key, value)| (key.clone(), value.clone(), true));
     let rows =
         all.chain(usual.map(|one| (one.key.to_owned(), one.value, false))).map(|(key, value, is_set)| {
