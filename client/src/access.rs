@@ -13,6 +13,7 @@ use ringlog_security::sasl::Mechanism;
 use ringlog_security::sasl::credential::{Credential, Hash};
 
 use crate::admin::Admin;
+use crate::admin::validator::{Proposal, Validator};
 use crate::driver::connection::{Connection, unexpected_reply};
 use crate::driver::control::{self, too_old};
 use crate::driver::pool::Pool;
@@ -126,11 +127,7 @@ impl Admin {
     /// # Cancel safety
     /// If the future is dropped, all, some or none of the changes may be made. It can be repeated.
     pub async fn add_rules(&self, rules: &[Rule]) -> Result<(), AdminError> {
-        self.change_access(
-            rules.iter().map(|rule| Key::Rule(rule.clone()).put(&())).collect(),
-            Duration::ZERO,
-        )
-        .await
+        self.change_access(adding(rules), Duration::ZERO).await
     }
 
     /// Removes ACLs. The change also applies to clients that are connected.
@@ -138,11 +135,7 @@ impl Admin {
     /// # Cancel safety
     /// If the future is dropped, all, some or none of the changes may be made. It can be repeated.
     pub async fn remove_rules(&self, rules: &[Rule]) -> Result<(), AdminError> {
-        self.change_access(
-            rules.iter().map(|rule| Key::Rule(rule.clone()).remove()).collect(),
-            Duration::ZERO,
-        )
-        .await
+        self.change_access(removing(rules), Duration::ZERO).await
     }
 
     /// Whether a client may do what `wish` would allow, and the ACL or the other reason that decides.
@@ -172,12 +165,56 @@ impl Admin {
         clients: &Entity,
         limits: &[(Rate, Option<f64>)],
     ) -> Result<(), AdminError> {
-        let changes = limits.iter().map(|(rate, limit)| {
-            let key = Key::Quota(clients.clone(), *rate);
-            limit.map_or_else(|| key.remove(), |limit| key.put(&limit))
-        });
-        self.change_access(changes.collect(), Duration::ZERO).await
+        self.change_access(limiting(clients, limits), Duration::ZERO).await
     }
+}
+
+impl Validator {
+    /// Validates new ACLs.
+    pub async fn add_rules(&self, rules: &[Rule]) -> Result<(), AdminError> {
+        self.change_access(adding(rules)).await
+    }
+
+    /// Validates the removal of ACLs.
+    pub async fn remove_rules(&self, rules: &[Rule]) -> Result<(), AdminError> {
+        self.change_access(removing(rules)).await
+    }
+
+    /// Validates quotas of some clients. `None` removes one.
+    pub async fn set_quotas(
+        &self,
+        clients: &Entity,
+        limits: &[(Rate, Option<f64>)],
+    ) -> Result<(), AdminError> {
+        self.change_access(limiting(clients, limits)).await
+    }
+
+    async fn change_access(&self, changes: Vec<Change>) -> Result<(), AdminError> {
+        for some in changes.chunks(CHANGES_TOGETHER) {
+            let request = AccessRequest::Change { changes: some.to_vec(), old_valid_ms: 0 };
+            self.ask(Proposal::Access(request)).await?;
+        }
+        Ok(())
+    }
+}
+
+#[inline]
+fn adding(rules: &[Rule]) -> Vec<Change> {
+    rules.iter().map(|rule| Key::Rule(rule.clone()).put(&())).collect()
+}
+
+#[inline]
+fn removing(rules: &[Rule]) -> Vec<Change> {
+    rules.iter().map(|rule| Key::Rule(rule.clone()).remove()).collect()
+}
+
+#[inline]
+fn limiting(clients: &Entity, limits: &[(Rate, Option<f64>)]) -> Vec<Change> {
+    let changes = limits.iter().map(|(rate, limit)| {
+        let key = Key::Quota(clients.clone(), *rate);
+        limit.map_or_else(|| key.remove(), |limit| key.put(&limit))
+    });
+    changes.collect()
 }
 
 #[inline]

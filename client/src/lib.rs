@@ -76,6 +76,7 @@ pub use admin::info::{GroupInfo, OffsetInfo, PartitionInfo, TopicInfo};
 pub use admin::operation::{ClusterOperation, PartitionMove};
 pub use admin::restart::NodeRestart;
 pub use admin::upgrade::{NodeRelease, UpgradeAction, UpgradeInfo};
+pub use admin::validator::Validator;
 pub use admin::{Admin, CreateTopicBuilder};
 pub use block_on::{block_on, block_on_timeout};
 pub use bytes::Bytes;

@@ -41,6 +41,7 @@ impl Kind {
             Kind::Authenticate | Kind::Authenticated => MAX_LOGIN_BYTES,
             Kind::Group | Kind::Access | Kind::Settle | Kind::Settled | Kind::Jobs => MAX_BODY_BYTES,
             Kind::DeleteTopic
+            | Kind::AlterTopicReply
             | Kind::Open
             | Kind::OpenNear
             | Kind::DescribeCluster
@@ -74,7 +75,6 @@ impl Kind {
             | Kind::Close
             | Kind::CloseReply
             | Kind::DeleteTopicReply
-            | Kind::AlterTopicReply
             | Kind::UnsubscribeReply
             | Kind::JoinReply
             | Kind::Produce => 0,

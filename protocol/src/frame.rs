@@ -37,6 +37,10 @@ pub const SOLE: u8 = 0x01;
 /// `Settle`: the worker stops being a consumer, and gets no further records.
 pub const GUEST: u8 = 0x02;
 
+/// In the flags of a `CreateTopic`, `AlterTopic`, `DeleteTopic` or `Access`: the broker checks the request,
+/// and changes nothing. A broker before [`VALIDATE_VERSION`](crate::VALIDATE_VERSION) refuses the frame.
+pub const VALIDATE_ONLY: u8 = 0x01;
+
 /// The header of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FrameHeader {
@@ -85,10 +89,20 @@ impl FrameHeader {
             handle: u32_at(bytes, HANDLE),
         };
         header.check_lengths()?;
-        if header.flags != 0 && !matches!(kind, Kind::Produce | Kind::Subscribe | Kind::Work | Kind::Settle) {
+        if header.flags != 0
+            && !matches!(kind, Kind::Produce | Kind::Subscribe | Kind::Work | Kind::Settle)
+            && !header.is_validation()
+        {
             return Err(FrameError::UnknownFlags { kind, flags: header.flags });
         }
         Ok(header)
+    }
+
+    /// Whether the request is only to be validated: see [`VALIDATE_ONLY`].
+    #[inline]
+    pub fn is_validation(&self) -> bool {
+        self.flags == VALIDATE_ONLY
+            && matches!(self.kind, Kind::CreateTopic | Kind::AlterTopic | Kind::DeleteTopic | Kind::Access)
     }
 
     /// Bytes of the whole frame, header included.

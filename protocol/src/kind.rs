@@ -106,7 +106,7 @@ kinds! {
     ChangeClusterReply = 0x87,
     /// The reply to `DescribeReplicas`.
     DescribeReplicasReply = 0x88,
-    /// The reply to `AlterTopic`; no body.
+    /// The reply to `AlterTopic`. Only that to a validation has a body.
     AlterTopicReply = 0x89,
     /// The reply to `Group`.
     GroupReply = 0x8A,

@@ -51,7 +51,9 @@ pub use schema_id::schema_id;
 
 /// The protocol version that [`Hello::new`](messages::Hello::new) offers.
 pub const PROTOCOL_VERSION: u16 = 4;
-/// The newest version, which has `Remote`. Earlier messages are unchanged.
+/// The newest version, which has [`VALIDATE_ONLY`](frame::VALIDATE_ONLY). Earlier messages are unchanged.
+pub const VALIDATE_VERSION: u16 = 11;
+/// The first version with `Remote`. Earlier messages are unchanged.
 pub const REMOTE_VERSION: u16 = 10;
 /// The first version with `OpenNear` and `Mirror`. Earlier messages are unchanged.
 pub const SITES_VERSION: u16 = 9;

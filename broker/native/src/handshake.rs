@@ -14,7 +14,7 @@ use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_protocol::limits::{MAX_BATCH_BYTES, MAX_FRAME_BYTES, MAX_HANDSHAKE_BYTES};
 use ringlog_protocol::messages::{HELLO_MAGIC, Hello, Welcome};
 use ringlog_protocol::{
-    ErrorCode, FrameError, Kind, PROTOCOL_VERSION_MIN, REMOTE_VERSION, SECURITY_VERSION, encode_error,
+    ErrorCode, FrameError, Kind, PROTOCOL_VERSION_MIN, SECURITY_VERSION, VALIDATE_VERSION, encode_error,
     split_frame, try_encode,
 };
 use ringlog_reactor::{boxed, timeout};
@@ -161,7 +161,7 @@ fn agree(hello: &Hello, shards: u32) -> Result<(u16, u32), HelloError> {
     }
     let Some(version) = hello.agree_version() else {
         let message = format!(
-            "this broker speaks protocol versions {PROTOCOL_VERSION_MIN} to {REMOTE_VERSION}, the client {} to {}",
+            "this broker speaks protocol versions {PROTOCOL_VERSION_MIN} to {VALIDATE_VERSION}, the client {} to {}",
             hello.version_min, hello.version_max
         );
         return Err((ErrorCode::UnsupportedVersion, message));

@@ -9,6 +9,7 @@ mod remote;
 mod requests;
 pub(crate) mod restart;
 pub(crate) mod upgrade;
+pub(crate) mod validator;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -17,7 +17,7 @@ use litemap::LiteMap;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_protocol::messages::{Hello, Jobs, Opened, Position, Want, Welcome, Work};
 use ringlog_protocol::{
-    Ack, Body, FrameError, Kind, MEMBERS_VERSION, QUEUES_VERSION, REMOTE_VERSION, messages,
+    Ack, Body, FrameError, Kind, MEMBERS_VERSION, QUEUES_VERSION, VALIDATE_VERSION, messages,
 };
 
 use super::config::DriverConfig;
@@ -148,7 +148,7 @@ impl Connection {
     ) -> Result<Arc<Self>, ConnectError> {
         let credentials = config.has_login().then(Vec::new);
         let hello =
-            Hello { version_max: REMOTE_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
+            Hello { version_max: VALIDATE_VERSION, credentials, ..Hello::new(&config.client_id, shard) };
         let session = Session::new(&hello, config.request_timeout, now()).map_err(|error| {
             ConnectError::NotABroker { address: Arc::clone(name), reason: error.to_string().into() }
         })?;

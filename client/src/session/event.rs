@@ -8,7 +8,7 @@ use ringlog_protocol::messages::{
     AccessReply, Authenticated, ChangeClusterReply, CreateTopicReply, DescribeClusterReply,
     DescribeHealthReply, DescribeReplicasReply, Fetched, GroupReply, Jobs, ListOffsetsReply, MetadataReply,
     MirrorReply, Opened, OpenedNear, OperateReply, Produced, QueueReply, RemoteReply, ReplicaState, Resumed,
-    Settled, Subscribed, TopicMetadata, TransactionReply, UpgradeReply, Welcome, Working,
+    Settled, Subscribed, TopicMetadata, TransactionReply, UpgradeReply, Validated, Welcome, Working,
 };
 use ringlog_protocol::{Frame, FrameError, Kind};
 use thiserror::Error;
@@ -41,6 +41,7 @@ pub(crate) enum Event<T> {
 pub(crate) enum Reply {
     Metadata(MetadataReply),
     Created(TopicMetadata),
+    Validated(Validated),
     Opened {
         handle: u32,
         opened: Opened,
@@ -97,6 +98,7 @@ impl Reply {
         Ok(match frame.header.kind {
             Kind::MetadataReply => Self::Metadata(frame.message()?),
             Kind::CreateTopicReply => Self::Created(frame.message::<CreateTopicReply>()?.topic),
+            Kind::AlterTopicReply if !frame.body.is_empty() => Self::Validated(frame.message()?),
             Kind::Opened => Self::Opened { handle: frame.header.handle, opened: frame.message()? },
             Kind::OpenedNear => {
                 Self::OpenedNear { handle: frame.header.handle, near: Box::new(frame.message()?) }

@@ -2,7 +2,7 @@
 
 use rkyv::{Archive, Deserialize, Serialize};
 
-use crate::{PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, REMOTE_VERSION};
+use crate::{PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, VALIDATE_VERSION};
 
 /// The start of every `Hello`. It shows that the peer is a Ringlog client.
 pub const HELLO_MAGIC: [u8; 8] = *b"RINGLOG\0";
@@ -41,7 +41,7 @@ impl Hello {
 
     /// The protocol version for this client: the newest one that both support, if there is one.
     pub fn agree_version(&self) -> Option<u16> {
-        let version = self.version_max.min(REMOTE_VERSION);
+        let version = self.version_max.min(VALIDATE_VERSION);
         (version >= self.version_min.max(PROTOCOL_VERSION_MIN)).then_some(version)
     }
 }
@@ -78,12 +78,13 @@ mod tests {
         assert_eq!(speaking(1, 1), Some(1));
         assert_eq!(speaking(2, 2), Some(2));
         assert_eq!(speaking(2, 3), Some(3));
-        assert_eq!(speaking(0, 11), Some(10));
+        assert_eq!(speaking(0, 10), Some(10));
+        assert_eq!(speaking(0, 12), Some(11));
     }
 
     #[test]
     fn without_a_version_in_common_there_is_no_agreement() {
-        assert_eq!(speaking(11, 12), None);
+        assert_eq!(speaking(12, 13), None);
         assert_eq!(speaking(0, 0), None);
         assert_eq!(speaking(9, 1), None);
     }

@@ -64,8 +64,8 @@ pub use subscription::{
 pub use topics::{
     AlterTopic, ArchivedAlterTopic, ArchivedCreateTopic, ArchivedCreateTopicReply, ArchivedDeleteTopic,
     ArchivedMetadataReply, ArchivedMetadataRequest, ArchivedNodeMetadata, ArchivedPartitionMetadata,
-    ArchivedTopicMetadata, CreateTopic, CreateTopicReply, DeleteTopic, MetadataReply, MetadataRequest,
-    NodeMetadata, PartitionMetadata, TopicMetadata,
+    ArchivedTopicMetadata, ArchivedValidated, CreateTopic, CreateTopicReply, DeleteTopic, MetadataReply,
+    MetadataRequest, NodeMetadata, PartitionMetadata, TopicMetadata, Validated,
 };
 pub use transactions::{
     ArchivedJoin, ArchivedResume, ArchivedResumed, ArchivedTransactionAction, ArchivedTransactionReply,
@@ -105,6 +105,7 @@ bodies! {
     CreateTopic: CreateTopic;
     CreateTopicReply: CreateTopicReply;
     AlterTopic: AlterTopic;
+    Validated: AlterTopicReply;
     DeleteTopic: DeleteTopic;
     ChangeCluster: ChangeCluster;
     DescribeCluster: DescribeCluster;

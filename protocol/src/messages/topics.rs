@@ -90,6 +90,13 @@ pub struct AlterTopic {
     pub config: Vec<(String, Option<String>)>,
 }
 
+/// The reply to an `AlterTopic` with [`VALIDATE_ONLY`](crate::frame::VALIDATE_ONLY).
+#[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct Validated {
+    /// What the user should know before the change, such as the number of records that it drops.
+    pub warnings: Vec<String>,
+}
+
 /// Deletes a topic and all its records.
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct DeleteTopic {

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_engine::ops::access::Allowed;
 use ringlog_broker_engine::ops::access_changes::{
-    NotChanged, change_keeping_passwords, explain, quotas, users_and_acls,
+    NotChanged, change_keeping_passwords, explain, quotas, users_and_acls, validate,
 };
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
@@ -42,6 +42,11 @@ pub fn handle(request: Request<'_>) -> Outcome {
         AccessRequest::Test { rule } => {
             let allowed = request.require(())?;
             answer(&request, async move |shard, _| test(shard, allowed, &rule).await)
+        }
+        AccessRequest::Change { changes, .. } if request.header.is_validation() => {
+            answer(&request, async move |shard, caller| {
+                validate(shard, caller, &changes).await.map(|()| AccessReply::default())
+            })
         }
         AccessRequest::Change { changes, old_valid_ms } => answer(&request, async move |shard, caller| {
             change_keeping_passwords(shard, caller, changes, old_valid_ms)

@@ -90,6 +90,10 @@ fn flags_without_a_meaning_are_refused() {
         refusal(&header(0, Kind::Ping as u8, 1, 0)),
         FrameError::UnknownFlags { kind: Kind::Ping, flags: 1 }
     );
+    // A broker would execute these, although the client may expect a validation.
+    for (kind, flags) in [(Kind::AlterTopic, 3), (Kind::ChangeCluster, 1)] {
+        assert_eq!(refusal(&header(8, kind as u8, flags, 1)), FrameError::UnknownFlags { kind, flags });
+    }
 }
 
 #[test]

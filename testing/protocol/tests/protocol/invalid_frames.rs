@@ -75,7 +75,7 @@ fn corpus() -> Vec<Vec<u8>> {
         variable(Kind::Error, &error),
     ];
     let empty = [Kind::Ping, Kind::PingReply, Kind::Close, Kind::CloseReply, Kind::UnsubscribeReply];
-    for kind in empty.into_iter().chain([Kind::DeleteTopicReply, Kind::AlterTopicReply]) {
+    for kind in empty.into_iter().chain([Kind::DeleteTopicReply]) {
         frames.push(encode(kind, 1, 2, 0, &()).to_vec());
     }
     frames.push(with_payload(&encode_with_payload(Kind::Produce, 1, 2, Ack::Disk.flags(), &(), 70)));
@@ -92,11 +92,12 @@ fn corpus() -> Vec<Vec<u8>> {
     frames
 }
 
-fn changes_of_topics() -> [Vec<u8>; 2] {
+fn changes_of_topics() -> [Vec<u8>; 3] {
     let config = vec![("ack".to_owned(), None), ("retention.ms".to_owned(), Some("a number".to_owned()))];
     let name = "a name of its own".to_owned();
     [
         variable(Kind::AlterTopic, &AlterTopic { partitions: 9, name: name.clone(), config }),
+        variable(Kind::AlterTopicReply, &Validated { warnings: vec![name.clone()] }),
         variable(Kind::DeleteTopic, &DeleteTopic { name }),
     ]
 }
@@ -328,6 +329,7 @@ fn accepts(frame: Frame<'_>) -> bool {
         Kind::QueueReply => comes_back::<QueueReply>(frame),
         Kind::Error => comes_back::<ErrorReply>(frame),
         Kind::Ping | Kind::PingReply | Kind::Close | Kind::CloseReply => comes_back::<()>(frame),
+        Kind::AlterTopicReply if !frame.body.is_empty() => comes_back::<Validated>(frame),
         Kind::DeleteTopicReply
         | Kind::AlterTopicReply
         | Kind::UnsubscribeReply

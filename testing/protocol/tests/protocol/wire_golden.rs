@@ -621,6 +621,11 @@ fn topic_requests_are_laid_out_as_the_page_says() {
     });
     assert_eq!(changes.collect::<Vec<_>>(), config);
 
+    let validated = Validated { warnings: vec!["it drops records".to_owned()] };
+    let page = by_the_page(Kind::AlterTopicReply, &validated, 8);
+    let warnings = page.elements(page.root, 8).into_iter().map(|at| page.string(at));
+    assert_eq!(warnings.collect::<Vec<_>>(), validated.warnings);
+
     let page = by_the_page(Kind::DeleteTopic, &DeleteTopic { name: "eight888".into() }, 8);
     assert_eq!(page.string(page.root), "eight888");
 }

@@ -4,6 +4,7 @@ mod losses;
 mod random;
 mod refusals;
 mod restores;
+mod settings;
 mod tiering;
 
 use ringlog_client::{
