@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use ringlog_broker_base::config::data_folder;
+use ringlog_broker_base::metadata::topic_config::REPLICAS;
 use ringlog_broker_http::describe::has_code;
 use ringlog_broker_http::describe::topic::{self, TopicLine};
 use ringlog_client::{Admin, AdminError, ErrorCode, block_on};
 use ringlog_protocol::limits::MAX_PARTITIONS_PER_TOPIC;
+use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
 
 use crate::broker_address::BrokerAddress;
@@ -18,9 +20,6 @@ use crate::failure::Failure;
 use crate::internal;
 use crate::misspelled::{self, MayLackTopic};
 use crate::output::{Output, counted};
-
-/// The setting for the number of replicas.
-const REPLICAS: &str = "replication.factor";
 
 /// Create, list, describe, change and delete topics
 #[derive(Args)]
@@ -205,8 +204,11 @@ pub fn run(args: &TopicArgs, delete_offline: fn(&Path, &str) -> Result<(), Failu
             let new = set.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
             let config: Vec<_> = new.chain(unset.iter().map(|key| (key.clone(), None))).collect();
             if !config.is_empty() {
+                // Afterwards the dropped records cannot be counted. The change itself reports a refusal.
+                let warnings = settings::warnings_of_broker(&admin, name, &config);
                 block_on(admin.alter_topic(name, config))
                     .map_err(|error| refusal(&admin, name, set, error))?;
+                warnings.iter().for_each(|warning| say!("ringlog: warning: {}", one_line(warning)));
                 settings::warn_without_effect(&admin, name, set);
             }
             // Partitions are added last, because they cannot be removed again if a setting is refused.

@@ -1,7 +1,7 @@
 //! Warnings about topic settings that will not have the expected effect.
 
 use ringlog_broker_base::metadata::remote_config::{ENABLE, LOCAL_BYTES, LOCAL_MS, is_of_store};
-use ringlog_broker_base::metadata::topic_config::{check_new, has_no_effect};
+use ringlog_broker_base::metadata::topic_config::{SettingChange, check_new, has_no_effect};
 use ringlog_client::{Admin, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
@@ -25,6 +25,15 @@ pub fn advice_on_units(settings: &[(String, String)]) -> &'static str {
 pub fn is_in_range(setting: &(String, String)) -> bool {
     let checked = check_new(&[setting.clone()].into());
     checked.inspect_err(|why| say!("ringlog: warning: left out: {why}")).is_ok()
+}
+
+/// The broker's warnings about a change of a topic's copy. There are none if it refuses the change, or cannot
+/// validate it.
+pub fn warnings_of_broker(admin: &Admin, topic: &str, changes: &[SettingChange]) -> Vec<String> {
+    if !changes.iter().any(|(key, _)| is_of_store(key)) {
+        return Vec::new();
+    }
+    block_on(admin.validator().alter_topic(topic, changes.to_vec())).unwrap_or_default()
 }
 
 /// Warns of settings that the broker has stored for a topic, and that have no effect.
