@@ -7,6 +7,7 @@ use tempfile::TempDir;
 
 use super::cluster::Cluster;
 use super::helpers::{Broker, Ran, folder, free_address, ringlog, run, run_with_input};
+use super::remote::fill_tiered;
 use super::web::{PASSWORD, password_file};
 
 const FILE: &str = r#"
@@ -173,8 +174,17 @@ fn a_user_with_few_permissions_learns_what_is_hidden_and_what_was_done() {
     says(apply("--yes", own), 0, &["made 1 change", "the diff leaves those out"]);
     says(secured.ask("bob", "apply --export", ""), 1, &["# Incomplete", "name = \"bob.a\""]);
     let file = format!("{own}partitions = 2\nsettings.segment.ms = '1d'\n[[topic]]\nname = 'bob.b'");
-    let outcomes = ["done: create topic bob.b", "failed: change topic bob.a", "not tried: ", "made 1 of 3"];
-    says(apply("--yes", &file), 1, &outcomes);
+    for flag in ["--dry-run", "--yes"] {
+        says(apply(flag, &file), 2, &["cannot change topic bob.a", "nothing was changed"]);
+    }
+    says(apply("--dry-run", &format!("{own}partitions = 2")), 1, &["1 -> 2 partitions", "not validated"]);
+
+    // Only the changes themselves show whether a new ACL allows them.
+    secured.admin("acl add bob alter,describe --cluster");
+    let acl = |operations| format!("\n[[acl]]\nwho = 'bob'\noperations = '{operations}'\ntopic = 'bob.a'");
+    let outcomes = ["done: create topic bob.b", "failed: change topic bob.a", "not tried: ", "made 2 of 4"];
+    says(apply("--yes", &(file.clone() + &acl("read"))), 1, &outcomes);
+    says(apply("--yes", &(file + &acl("alter,alter-configs"))), 0, &["made 4 changes"]);
 }
 
 #[test]
@@ -211,7 +221,7 @@ fn a_single_broker_takes_several_topics_and_one_replica() {
     says(broker.run_with_input(&["apply", "-", "--yes"], &file), 0, &["made 8 changes"]);
     broker.run_with_input(&["apply", "-", "--dry-run"], &file);
     let refused = run_with_input(&mut broker.ringlog(&["apply", "-", "--yes"]), FILE.as_bytes());
-    says(refused, 1, &["made 0 of 4", "no logins"]);
+    says(refused, 2, &["nothing was changed", "no logins"]);
 }
 
 #[test]
@@ -231,4 +241,55 @@ fn what_a_cluster_adds_is_no_drift_and_all_its_nodes_lead_new_topics() {
     let file = file.replace("replicas = 1", "replicas = 3");
     says(apply("--yes", &file), 0, &["min.insync.replicas: 1 -> 2 (default)"]);
     apply("--dry-run", &file).ok();
+}
+
+#[test]
+fn what_the_broker_refuses_stops_a_dry_run_and_all_changes() {
+    let (store, secured) = (folder(), Secured::start());
+    secured.admin(&format!("remote set {}", store.path().display()));
+    secured.admin("topic create t");
+    let before = secured.export();
+    for (name, setting, cause) in [
+        ("t", "local.retention.ms = '8d'", "line 4: cannot change topic t: `local.retention.ms` is"),
+        ("u", "local.retention.ms = '8d'", "line 4: cannot create topic u: `local.retention.ms` is"),
+        ("t", "cleanup.policy = 'compact'", "drops 0 records"),
+        ("t", "min.insync.racks = 2", "this broker is alone"),
+        ("u", "min.insync.racks = 2", "this broker is alone"),
+        ("u", "mirror.name = 'm'", "only a mirror"),
+    ] {
+        let file = format!("\n[[topic]]\nname = '{name}'\nsettings.{setting}\n{FILE}");
+        for flags in ["--dry-run", DELETE_ALL] {
+            says(secured.apply(flags, &file), 2, &[cause, "nothing was changed"]);
+        }
+    }
+    assert_eq!(secured.export(), before);
+}
+
+#[test]
+fn a_copy_is_switched_off_and_on_and_the_dropped_records_are_counted() {
+    let (store, data) = (folder(), folder());
+    let broker = Broker::start_with(data.path(), &["--cores", "2"]);
+    let apply = |file: &str| run_with_input(&mut broker.ringlog(&["apply", "-", "--yes"]), file.as_bytes());
+    let stored = |topic| broker.run(&["topic", "describe", topic]).text().to_owned();
+    broker.run(&["remote", "set", store.path().to_str().unwrap()]);
+    broker.create_topic("t", 1);
+    let (plain, off) = ("[[topic]]\nname = 't'\n", "settings.remote.storage.enable = false\n");
+    says(apply(&format!("{plain}{off}")), 0, &["drops 0 records", "made 1 change"]);
+    assert!(stored("t").contains("remote.storage.enable = false"));
+    says(apply(plain), 0, &["remote.storage.enable: false -> (default)"]);
+    assert!(!stored("t").contains("remote.storage.enable"));
+
+    fill_tiered(&broker);
+    let accept = "settings.remote.log.delete.on.disable = true\n";
+    let file = "[[topic]]\nname = 'events'\n";
+    says(apply(&format!("{file}{accept}")), 0, &["made 1 change"]);
+    says(
+        apply(&format!("{file}{accept}{off}")),
+        2,
+        &["that only the object store has", "in the same request"],
+    );
+    let both = ["--set", "remote.storage.enable=false", "--set", "remote.log.delete.on.disable=true"];
+    let altered = broker.run(&[&["topic", "alter", "events"], &both[..]].concat());
+    let kept = broker.run(&["consume", "events", "--until-end"]).text().lines().count();
+    says(altered, 0, &[&format!("drops {} records that only the object store has", 5000 - kept)]);
 }

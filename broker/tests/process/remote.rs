@@ -17,7 +17,7 @@ fn make_point(broker: &Broker) {
 }
 
 /// Creates the topic `events`, and waits until only the store has its first records. Returns all of them.
-fn fill_tiered(broker: &Broker) -> String {
+pub(super) fn fill_tiered(broker: &Broker) -> String {
     let (lines, settings) =
         (many_lines(5000), ["--set", "segment.bytes=16k", "--set", "local.retention.ms=1"]);
     broker.run(&[&["topic", "create", "events", "--partitions", "1"], &settings[..]].concat());

@@ -1,5 +1,5 @@
-//! Compares a file with a cluster. This does no I/O. It refuses only what it can tell by itself, also for a
-//! broker that cannot validate; `validate.rs` asks the broker.
+//! Compares a file with a cluster. This does no I/O. It refuses only what needs no broker, since an earlier
+//! broker cannot validate; `validate.rs` asks for the rest.
 
 use std::collections::BTreeSet;
 

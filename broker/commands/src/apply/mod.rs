@@ -1,7 +1,8 @@
 //! `ringlog apply`: makes topics, ACLs and quotas equal to a file.
 //!
-//! Invariant: the first change is sent after the whole file has passed all checks, and a deletion is sent
-//! only for a kind that `--delete` names. Tested by `a_file_with_a_mistake_changes_nothing`.
+//! Invariant: the first change is sent after the whole file has passed all checks, also those of the broker,
+//! and a deletion is sent only for a kind that `--delete` names. Tested by
+//! `a_file_with_a_mistake_changes_nothing` and `what_the_broker_refuses_stops_a_dry_run_and_all_changes`.
 
 mod change;
 mod diff;
@@ -10,6 +11,7 @@ mod file;
 #[cfg(test)]
 mod fuzz;
 mod present;
+mod validate;
 mod values;
 
 use std::collections::BTreeSet;
@@ -32,6 +34,7 @@ use crate::output::{Output, counted, joined};
 use change::Change;
 use diff::Diff;
 use file::{Kind, Mistake, Wanted};
+use validate::{Validation, validate};
 
 /// Make topics, their settings, ACLs and quotas equal to a file
 #[derive(Args)]
@@ -88,6 +91,8 @@ pub struct ApplyArgs {
 struct Source {
     name: String,
     text: String,
+    /// The position of the end of each line.
+    ends: Vec<usize>,
 }
 
 impl Source {
@@ -102,19 +107,39 @@ impl Source {
         let not_text = |_| io::Error::other("it is not UTF-8; if it is UTF-16, save it again as UTF-8");
         let text = bytes.and_then(|bytes| String::from_utf8(bytes).map_err(not_text));
         let text = text.map_err(|error| Failure::refused(format!("cannot read {name}: {error}")))?;
-        Ok(Source { name, text })
+        let ends = text.match_indices('\n').map(|(at, _)| at).collect();
+        Ok(Source { name, text, ends })
     }
 
     /// The refusal for these mistakes, with the line of each.
     fn refusal(&self, mut mistakes: Vec<Mistake>) -> Failure {
         mistakes.sort_cold_by_key(|mistake| mistake.at);
-        let ends: Vec<usize> = self.text.match_indices('\n').map(|(at, _)| at).collect();
-        let mut lines = Vec::from_iter(mistakes.iter().map(|Mistake { at, why }| {
-            format!("{}, line {}: {}", self.name, ends.partition_point(|end| end < at) + 1, one_line(why))
-        }));
-        lines.dedup();
-        Failure::refused(format!("{}\nnothing was changed", lines.join("\nringlog: ")))
+        refusal_with(Vec::from_iter(mistakes.iter().map(|Mistake { at, why }| self.line(*at, why))))
     }
+
+    /// A message about this position of the file.
+    fn line(&self, at: usize, why: &str) -> String {
+        format!("{}, line {}: {}", self.name, self.ends.partition_point(|end| *end < at) + 1, one_line(why))
+    }
+
+    /// The message for a change that the broker has refused.
+    fn refused(&self, wanted: &Wanted, change: &Change, why: &str) -> String {
+        let message = format!("cannot {} {}: {why}", change.action(), change.subject());
+        match change {
+            Change::CreateTopic { name, .. }
+            | Change::AlterTopic { name, .. }
+            | Change::AddPartitions { name, .. } => {
+                self.line(wanted.topics[name].place_of_error(why), &message)
+            }
+            Change::AddAcl(_) | Change::RemoveAcl(_) => format!("cannot change the ACLs: {}", one_line(why)),
+            _ => one_line(&message).into_owned(),
+        }
+    }
+}
+
+fn refusal_with(mut lines: Vec<String>) -> Failure {
+    lines.dedup();
+    Failure::refused(format!("{}\nnothing was changed", lines.join("\nringlog: ")))
 }
 
 /// Runs the command.
@@ -132,7 +157,7 @@ fn apply(args: &ApplyArgs, path: &Path) -> Result<(), Failure> {
     let wanted = file::parse(&source.text).map_err(|mistake| source.refusal(vec![mistake]))?;
     check_not_empty(&wanted, &args.delete, &source.name)?;
     let (mut output, admin) = (Output::open()?, args.broker.connect()?.admin());
-    let diff = compare(&admin, &source, &wanted, &args.delete)?;
+    let diff = compare(&admin, &source, &wanted, args)?;
     if !args.json {
         even_if_closed(output.print(|out| write_diff(&diff, out)))?;
     }
@@ -142,7 +167,7 @@ fn apply(args: &ApplyArgs, path: &Path) -> Result<(), Failure> {
     if is_to_change && !args.yes {
         ask(path)?;
         // The user may take long to confirm, and confirms only the diff that was shown.
-        if compare(&admin, &source, &wanted, &args.delete)?.changes != diff.changes {
+        if compare(&admin, &source, &wanted, args)?.changes != diff.changes {
             return Err(Failure::refused("the cluster has changed since the diff; run the command again"));
         }
     }
@@ -167,7 +192,8 @@ fn check_not_empty(wanted: &Wanted, delete: &[Kind], name: &str) -> Result<(), F
     Err(Failure::refused(format!("{name} {why}; nothing was changed")))
 }
 
-fn compare(admin: &Admin, source: &Source, wanted: &Wanted, delete: &[Kind]) -> Result<Diff, Failure> {
+fn compare(admin: &Admin, source: &Source, wanted: &Wanted, args: &ApplyArgs) -> Result<Diff, Failure> {
+    let delete = &args.delete;
     let present = present::read(admin)?;
     let is_needed = |kind: &&Kind| match kind {
         _ if delete.contains(*kind) => true,
@@ -180,6 +206,12 @@ fn compare(admin: &Admin, source: &Source, wanted: &Wanted, delete: &[Kind]) -> 
     }
     present::check_visible(admin, wanted, &present)?;
     let mut diff = diff::compare(wanted, &present, delete).map_err(|mistakes| source.refusal(mistakes))?;
+    let Validation { refusals, warnings } = validate(admin, &diff.changes, args.dry_run)?;
+    if !refusals.is_empty() {
+        let lines = refusals.iter().map(|(change, why)| source.refused(wanted, change, why));
+        return Err(refusal_with(lines.collect()));
+    }
+    diff.warnings.extend(warnings);
     let unlisted = |kind: &Kind| format!("{}; the diff leaves those out", kind.why_hidden());
     diff.warnings.extend(present.hidden.iter().map(unlisted));
     Ok(diff)
