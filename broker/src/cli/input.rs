@@ -105,6 +105,8 @@ fn read_all(mut input: impl Read, chunks: &flume::Sender<io::Result<Vec<u8>>>, s
 
 #[cfg(test)]
 mod tests {
+    use std::thread;
+
     use ringlog_broker_commands::stop::Reason;
 
     use super::*;
