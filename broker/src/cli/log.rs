@@ -10,11 +10,13 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
+/// Filters know this module as a part of the binary. One for the library must not hide its lines.
+const LOG_TARGET: &str = "ringlog::cli::log";
+
 /// The environment variable with the log filter, in the syntax of `tracing`.
 const VARIABLE: &str = "RINGLOG_LOG";
 /// Modules that have moved between the crates of the broker: the earlier path, and today's.
 const MOVED_AGAIN: &[(&str, &str)] = &[
-    ("ringlog::cli", "ringlog_broker::cli"),
     ("ringlog_broker_cluster::control", "ringlog_broker_control"),
     ("ringlog_broker_engine::mirrors", "ringlog_broker_offsite::mirrors"),
     ("ringlog_broker_engine::remote", "ringlog_broker_offsite::remote"),
@@ -57,7 +59,7 @@ pub fn to_stderr(serves: bool) {
         .init();
     if let Some(error) = refused {
         let level = if serves { "info" } else { "warn" };
-        tracing::warn!("{VARIABLE} is not a valid log filter ({error}); using `{level}`");
+        tracing::warn!(target: LOG_TARGET, "{VARIABLE} is not a valid log filter ({error}); using `{level}`");
     }
 }
 

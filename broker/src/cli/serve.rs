@@ -18,6 +18,9 @@ use tracing::{info, warn};
 use super::version::{INSTALL, IS_QUICK_BUILD};
 use super::{service_files, service_manager};
 
+/// Filters know this module as a part of the binary. One for the library must not hide its lines.
+const LOG_TARGET: &str = "ringlog::cli::serve";
+
 /// Run a broker
 ///
 /// When it is ready, it logs one line with the address, the shards and the result of the recovery. SIGTERM,
@@ -92,21 +95,21 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     service_files::warn_of_root(&config.data_dir, args.config.as_deref());
     all.check().map_err(Failure::refused)?;
     for line in doctor::refuse_if_node_is_open(&all).map_err(Failure::refused)? {
-        warn!("{}: {}", line.detail, line.advice.unwrap_or_default());
+        warn!(target: LOG_TARGET, "{}: {}", line.detail, line.advice.unwrap_or_default());
     }
     if all.kafka_new_topics > MAX_PARTITIONS_PER_TOPIC {
-        warn!(
+        warn!(target: LOG_TARGET,
             "kafka-new-topics is above {MAX_PARTITIONS_PER_TOPIC}, so clients cannot create topics by naming them"
         );
     }
     let open = if all.has_authentication() { "" } else { ", open: no authentication" };
     let folder = absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
-    info!("the data folder is {}", folder.display());
+    info!(target: LOG_TARGET, "the data folder is {}", folder.display());
     if config.io == Backend::Epoll {
-        info!("using epoll: {}", doctor::COST_OF_EPOLL);
+        info!(target: LOG_TARGET, "using epoll: {}", doctor::COST_OF_EPOLL);
     }
     if IS_QUICK_BUILD {
-        warn!("this quick build is not for production; `{INSTALL}` makes the optimized one");
+        warn!(target: LOG_TARGET, "this quick build is not for production; `{INSTALL}` makes the optimized one");
     }
     let stage = Stage::default();
     service_manager::ask_for_time(&stage);
@@ -114,15 +117,15 @@ pub fn run(args: &ServeArgs) -> Result<(), Failure> {
     admin::start_with(&mut all, &stage);
     let node = Node::start_with(all, stage).map_err(Failure::said)?;
     match args.ready_line_ends_with_time {
-        true => info!("ready: {}", with_kafka_second(node.summary())),
-        false => info!("ready: {}{open}", node.summary()),
+        true => info!(target: LOG_TARGET, "ready: {}", with_kafka_second(node.summary())),
+        false => info!(target: LOG_TARGET, "ready: {}{open}", node.summary()),
     }
     service_manager::ready();
     match node.wait() {
         Err(StopError::DirectoryGone(_)) => return Err(start_again()),
         stopped => stopped.map_err(Failure::said)?,
     }
-    info!("stopped");
+    info!(target: LOG_TARGET, "stopped");
     Ok(())
 }
 
@@ -145,10 +148,10 @@ fn start_again() -> Failure {
 /// select(2). Each core also needs some locked memory for its ring.
 fn raise_limits() {
     if let Err(error) = probe::raise_nofile() {
-        warn!("cannot raise the limit of open files: {error}");
+        warn!(target: LOG_TARGET, "cannot raise the limit of open files: {error}");
     }
     if let Err(error) = probe::raise_locked_memory() {
-        warn!("cannot raise the limit of locked memory: {error}");
+        warn!(target: LOG_TARGET, "cannot raise the limit of locked memory: {error}");
     }
 }
 
@@ -160,13 +163,13 @@ pub fn settings_in(file: Option<&Path>) -> Result<NodeConfig, ConfigError> {
 fn read_settings(file: Option<&Path>, ignores_unknown: bool) -> Result<Settings, ConfigError> {
     let (settings, unknown) = Settings::read(file, std::env::vars_os())?;
     for (name, meant) in misnamed_variables(std::env::vars_os().map(|(name, _)| name)) {
-        warn!("the variable {name} has no effect; did you mean {meant}?");
+        warn!(target: LOG_TARGET, "the variable {name} has no effect; did you mean {meant}?");
     }
     if !ignores_unknown {
         return Unknown::refuse(unknown).map(|()| settings);
     }
     for Unknown { name, .. } in unknown {
-        warn!(key = name, "an unknown setting is ignored");
+        warn!(target: LOG_TARGET, key = name, "an unknown setting is ignored");
     }
     Ok(settings)
 }

@@ -6,6 +6,9 @@ use std::path::Path;
 use crate::config::DEFAULT_DATA_DIR;
 use ringlog_reactor::say;
 
+/// Filters know this module as a part of the binary. One for the library must not hide its lines.
+const LOG_TARGET: &str = "ringlog::cli::service_files";
+
 /// The configuration file of the service.
 const CONFIG: &str = "/etc/ringlog/ringlog.toml";
 
@@ -25,7 +28,7 @@ pub fn warn_of_root(data: &Path, config: Option<&Path>) {
     let is_service =
         config.and_then(|path| path.canonicalize().ok()).is_some_and(|path| path == Path::new(CONFIG));
     if rustix::process::geteuid().is_root() && (is_of_another || is_service) {
-        tracing::warn!(
+        tracing::warn!(target: LOG_TARGET,
             "running as root: new files in {data} belong to root, so a service with its own user cannot start with them; use `systemctl start ringlog`, or afterwards `chown -R USER: {data}`",
             data = data.display()
         );

@@ -10,6 +10,9 @@ use ringlog_reactor::threads;
 
 use crate::admin::{Phase, Stage};
 
+/// Filters know this module as a part of the binary. One for the library must not hide its lines.
+const LOG_TARGET: &str = "ringlog::cli::service_manager";
+
 const SOCKET: &str = "NOTIFY_SOCKET";
 const EVERY: Duration = Duration::from_secs(1);
 /// The additional time that each report asks for.
@@ -40,7 +43,7 @@ pub fn ask_for_time(stage: &Stage) {
         }
     };
     if let Err(error) = threads::start("systemd", report) {
-        tracing::warn!("cannot ask systemd for time to start: {error}");
+        tracing::warn!(target: LOG_TARGET, "cannot ask systemd for time to start: {error}");
     }
 }
 
@@ -71,7 +74,7 @@ fn send(message: &str) {
         socket.send_to_addr(message.as_bytes(), &address)
     };
     if let Err(error) = send() {
-        tracing::debug!("cannot report to systemd at {}: {error}", name.display());
+        tracing::debug!(target: LOG_TARGET, "cannot report to systemd at {}: {error}", name.display());
     }
 }
 
