@@ -104,9 +104,9 @@ impl BatchReceiver for Subscription {
                 Ok((header, bytes)) => {
                     let last = header.base_offset + i64::from(header.last_offset_delta);
                     let read_before = newest.as_ref().filter(|_| header.base_offset < next && last >= next);
-                    if let Some(before) = read_before {
-                        // A batch never changes its first and last offset, so this one replaced others after
-                        // a crash.
+                    if let Some(before) = read_before.filter(|_| header.record_count > 0) {
+                        // Compaction joins only batches that it has emptied, so this one replaced others
+                        // after a crash.
                         let (partition, offset) = (self.partition, before.base_offset);
                         state.bad = Some(ConsumeError::Truncated { partition, offset });
                         break;
@@ -312,7 +312,7 @@ impl Subscription {
         match split_batches(&batches).next() {
             // A new leader does not know at once how far its log is committed.
             None if is_cluster => Err(Stop::Retry(Retry::AfterBackoff)),
-            Some(Ok((found, _))) if (found.base_offset, found.crc) == (offset, last.crc) => Ok(()),
+            Some(Ok((found, _))) if is_same_or_compacted(&found, &last) => Ok(()),
             Some(Err(error)) => Err(Stop::Failed(self.bad_batch(offset, &error))),
             _ => truncated(),
         }
@@ -569,9 +569,20 @@ impl Subscription {
     }
 }
 
+/// Whether a batch that the log has in the place of a received one can be that batch.
+fn is_same_or_compacted(found: &BatchHeader, received: &BatchHeader) -> bool {
+    let offsets = |header: &BatchHeader| (header.base_offset, header.last_offset_delta);
+    let is_compacted = found.record_count <= found.last_offset_delta;
+    // Another replica may have compacted less than the one from which an emptied batch came.
+    found.record_count == 0
+        || received.record_count == 0
+        || offsets(found) == offsets(received)
+            && (found.crc == received.crc || is_compacted || received.record_count < found.record_count)
+}
+
 #[cfg(test)]
 mod tests {
-    use ringlog_protocol::batch::{BatchBuilder, patch};
+    use ringlog_protocol::batch::{BatchBuilder, compact, patch};
 
     use super::*;
 
@@ -594,10 +605,29 @@ mod tests {
         assert_eq!(subscription.state.lock().bad, None, "the first may begin before the wanted offset");
         subscription.deliver(&batch(0, 4), 9);
         assert_eq!(subscription.state.lock().bad, None, "what was received is passed over");
+        subscription.deliver(&compact::empty(1, 5, 0), 9);
+        assert_eq!(
+            subscription.state.lock().bad,
+            None,
+            "compaction has joined a received batch with the next"
+        );
         subscription.deliver(&batch(3, 4), 9);
-        let truncated = Some(ConsumeError::Truncated { partition: 0, offset: 0 });
+        let truncated = Some(ConsumeError::Truncated { partition: 0, offset: 1 });
         assert_eq!(subscription.state.lock().bad, truncated);
         subscription.deliver(&batch(7, 1), 9);
-        assert!(matches!(subscription.state.lock().next, Position::Offset(4)), "nothing comes behind it");
+        assert!(matches!(subscription.state.lock().next, Position::Offset(5)), "nothing comes behind it");
+    }
+
+    #[test]
+    fn a_compacted_batch_is_no_sign_of_a_lost_log() {
+        let whole = BatchHeader::parse(&batch(4, 3)).unwrap();
+        let compacted = BatchHeader { record_count: 1, crc: 1, ..whole };
+        let emptied = BatchHeader::parse(&compact::empty(0, 9, 0)).unwrap();
+        for other in [whole, compacted, emptied] {
+            assert!(is_same_or_compacted(&other, &whole) && is_same_or_compacted(&whole, &other));
+        }
+        for other in [BatchHeader { crc: 1, ..whole }, BatchHeader { base_offset: 3, ..compacted }] {
+            assert!(!is_same_or_compacted(&other, &whole));
+        }
     }
 }
