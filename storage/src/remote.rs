@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::pin::Pin;
 
+use ringlog_reactor::wall_clock_ms;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ReadError;
@@ -16,13 +17,20 @@ pub struct Branch {
     pub home: u64,
     /// The id that the topic had in that cluster.
     pub topic: u64,
-    /// The leader epoch of the unclean election that began the branch, or 0. For a compacted copy, the epoch
-    /// of the leader that made it.
+    /// The epoch of the leader that began the branch. An earlier release has that of the last unclean
+    /// election, or 0.
     pub epoch: i32,
-    /// When the compacted copy began, in Unix milliseconds; 0 for other branches.
+    /// When the branch began, in Unix milliseconds. An earlier release has 0, except for a compacted copy.
     pub copied_ms: i64,
     /// The first offset that is read from the branch. The branch ends where the next branch begins.
     pub base: i64,
+}
+
+impl Branch {
+    /// A branch with a folder that no upload has used, for a leader of this epoch.
+    pub fn renewed(self, epoch: i32) -> Branch {
+        Branch { epoch, copied_ms: wall_clock_ms().max(self.copied_ms + 1), ..self }
+    }
 }
 
 /// The part of a log that the object store has.

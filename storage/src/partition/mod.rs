@@ -395,10 +395,8 @@ impl Partition {
     pub fn set_config(&self, config: Rc<PartitionConfig>) {
         let depends = |config: &PartitionConfig| (config.ack, config.is_replicated);
         assert_eq!(depends(&config), depends(&self.config()), "{self:?}: these settings cannot change");
-        if !config.is_copied {
-            self.set_remote_part(None);
-        }
         self.config.replace(config);
+        self.drop_unwanted_remote_part();
         // The list `retention_queues` may have changed. The task of the queues notices the change.
         self.upkeep.held_from.set(0);
         self.readers.notify_all();

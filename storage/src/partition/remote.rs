@@ -68,6 +68,14 @@ impl Partition {
         }
     }
 
+    /// Gives the copy up if the settings say so. A checkpoint from before that change still has the remote
+    /// part.
+    pub(crate) fn drop_unwanted_remote_part(&self) {
+        if !self.config().is_copied {
+            self.set_remote_part(None);
+        }
+    }
+
     /// Changes the remote part, if there is one.
     pub fn change_remote_part(&self, change: impl FnOnce(&mut RemotePart)) {
         let known = self.remote_part().map(|part| part.clone());
@@ -99,7 +107,13 @@ impl Partition {
     pub(super) fn end_remote_part_in_log(&self) {
         if self.role() != Role::Follows && !self.config().is_restoring && !mutant("cut-keeps-remote-end") {
             let (end, committed) = (self.log_end(), self.high_watermark());
-            self.change_remote_part(|part| part.end_at(if part.end > end { committed } else { end }));
+            self.change_remote_part(|part| {
+                if part.end > end {
+                    part.end_at(committed);
+                    // Restore points have the old records at these offsets.
+                    part.fork(part.last_branch().renewed(self.leader_epoch()));
+                }
+            });
         }
     }
 

@@ -57,7 +57,10 @@ impl Recovered {
             }
         }
         start_commits_and_flushes(&inner);
-        inner.partitions.borrow().values().for_each(|partition| partition.note_recovered());
+        for partition in inner.partitions.borrow().values() {
+            partition.drop_unwanted_remote_part();
+            partition.note_recovered();
+        }
         spawn(retention::run(Rc::clone(&inner))).detach();
         spawn(watermarks::run(Rc::clone(&inner))).detach();
         spawn(compaction::run(Rc::clone(&inner))).detach();
