@@ -80,6 +80,11 @@ impl Address {
         }
     }
 
+    /// Whether both addresses name the same objects. The region only signs the requests.
+    pub fn is_same_place(&self, other: &Address) -> bool {
+        (&self.url, &self.endpoint) == (&other.url, &other.endpoint)
+    }
+
     /// The directory, if the store is one.
     pub fn directory(&self) -> Option<&Path> {
         if let Place::Directory(path) = self.place() { Some(path) } else { None }

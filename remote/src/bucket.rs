@@ -25,7 +25,10 @@ pub enum Error {
     /// A corrupt object, and what is wrong with it.
     #[error("{0} in the object store cannot be used: {1}")]
     Damaged(String, String),
-    /// Another cluster, or another copy of this one, writes there.
+    /// Another cluster has taken the store over.
+    #[error("another cluster was restored from it, and has taken it over; this one writes nothing there")]
+    Replaced,
+    /// Another copy of this cluster writes there, or has written records that this one lacks.
     #[error("{0}")]
     Taken(String),
     /// The call may work later. A write may have happened.
@@ -46,6 +49,9 @@ pub trait Bucket {
 
     /// The first `most` objects in a folder and its subfolders with names greater than `after`, in any order.
     fn list(&self, folder: String, after: String, most: usize) -> Call<Vec<Object>>;
+
+    /// The names of the folders directly below the address, in any order.
+    fn folders(&self) -> Call<Vec<String>>;
 
     /// Deletes objects. A missing object is no error.
     fn delete(&self, names: Vec<String>) -> Call<()>;

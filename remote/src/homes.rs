@@ -9,13 +9,13 @@ use ringlog_reactor::random_u64;
 
 use crate::bucket::Error;
 use crate::limits::PAGE_NAMES;
-use crate::names::{self, CLUSTERS, Listed, PointName, points_of};
+use crate::names::{self, CLUSTERS, Listed, Name, PointName, points_of};
 use crate::objects::Objects;
 
 /// The number and the time of the last point that a cluster has begun.
 pub type Announced = (u64, i64);
 
-/// Checks that the keys may write, list, read and delete.
+/// Checks that the keys may write, list, read and delete, and that a listing can begin after a name.
 pub async fn try_out(objects: &Objects) -> Result<(), Error> {
     let name = format!("trial/{:016x}", random_u64());
     let doing = |what: &'static str| move |error: Error| Error::Unavailable(format!("{what} fails: {error}"));
@@ -24,46 +24,85 @@ pub async fn try_out(objects: &Objects) -> Result<(), Error> {
         .await
         .map_err(doing("a write"))?;
     let read = async {
-        objects.list("trial", "", 1).await.map_err(doing("a listing"))?;
+        objects.list("trial", &name, 1).await.map_err(doing("a listing"))?;
         objects.get(&name, 0).await.map_err(doing("a read"))
     };
     read.await.and(objects.delete(vec![name.clone()]).await.map_err(doing("a delete")))
 }
 
-/// Creates a home for a cluster.
-pub async fn create(objects: &Objects, cluster: &str) -> Result<u64, Error> {
+/// Creates a home for a cluster. `known` are the homes that it has seen at the address. Of two clusters that
+/// do this at once, at least one sees the other, and gives up.
+pub async fn create(objects: &Objects, cluster: &str, known: &[u64]) -> Result<u64, Error> {
     let home = random_u64();
-    objects.put(names::identity(home), vec![format!("{cluster}\n").into()]).await.map(|()| home)
+    put_name(objects, home, cluster).await?;
+    if named(objects).await?.iter().all(|other| *other == home || known.contains(other)) {
+        return Ok(home);
+    }
+    objects.delete(vec![names::identity(home)]).await?;
+    Err(Error::Taken(
+        "another cluster has begun to use it at the same time; each needs a prefix of its own".to_owned(),
+    ))
 }
 
-/// All homes below the address.
-pub async fn all(objects: &Objects) -> Result<Vec<u64>, Error> {
+/// Writes the object that names the cluster of a home.
+pub async fn put_name(objects: &Objects, home: u64, cluster: &str) -> Result<(), Error> {
+    objects.put(names::identity(home), vec![format!("{cluster}\n").into()]).await
+}
+
+/// The homes that have an object with the name of their cluster.
+pub async fn named(objects: &Objects) -> Result<Vec<u64>, Error> {
     let found = objects.list_all(CLUSTERS, "").await?;
-    Ok(found.iter().filter_map(|one| u64::from_str_radix(one.name.rsplit('/').next()?, 16).ok()).collect())
+    Ok(found.iter().filter_map(|one| names::parse_home(one.name.rsplit('/').next()?)).collect())
 }
 
-/// The id of the cluster that has created a home. Writers read it first, so that no data goes to a wrong
-/// endpoint or a missing mount.
-pub async fn owner(objects: &Objects, home: u64) -> Result<String, Error> {
-    match objects.get(&names::identity(home), 0).await {
-        Ok(content) => Ok(String::from_utf8_lossy(&content).trim().to_owned()),
-        Err(Error::Missing(name)) => Err(Error::Unavailable(format!(
-            "{} has no object {name}, so it is not the store of this cluster; check the endpoint, or the mount",
-            objects.address()
-        ))),
+/// The line in a small object. `None`: it is missing.
+pub(crate) async fn text_of(objects: &Objects, name: &str) -> Result<Option<String>, Error> {
+    match objects.get(name, 0).await {
+        Ok(content) => Ok(Some(String::from_utf8_lossy(&content).trim().to_owned())),
+        Err(Error::Missing(_)) => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-/// The restore points of these homes, oldest first.
-pub async fn points(objects: &Objects, homes: &[u64]) -> Result<Vec<Listed<PointName>>, Error> {
-    let mut of_homes = Vec::new();
-    for home in homes {
-        of_homes.push(Vec::from_iter(points_of(&objects.list_all(&names::points(*home), "").await?)));
+/// The cluster of a home for a message: its id if that can be read, or else the number of the home.
+pub async fn label(objects: &Objects, home: u64) -> String {
+    text_of(objects, &names::identity(home)).await.ok().flatten().unwrap_or_else(|| names::home(home))
+}
+
+/// Checks that the address has a home: a wrong endpoint or a missing mount only looks empty. Returns false if
+/// it lacks the object that names the cluster.
+pub async fn find(objects: &Objects, home: u64) -> Result<bool, Error> {
+    let name = names::identity(home);
+    let is_named = text_of(objects, &name).await?.is_some();
+    if is_named || !objects.list(&names::points(home), "", 1).await?.is_empty() {
+        return Ok(is_named);
     }
-    // Homes are sorted by time, but points within a home by number: the clocks of its nodes may differ.
-    of_homes.sort_by_key(|points| points.last().map(|last| last.written_ms));
-    Ok(of_homes.concat())
+    Err(Error::Unavailable(format!(
+        "{} has no object {name}, so it is not the store of this cluster; check the endpoint, or the mount",
+        objects.address()
+    )))
+}
+
+/// As [`find`], for a writer. It stops at a missing name, because whatever has removed it will remove
+/// records.
+pub async fn check_name(objects: &Objects, home: u64) -> Result<(), Error> {
+    if find(objects, home).await? {
+        return Ok(());
+    }
+    let address = objects.address();
+    Err(Error::Unavailable(format!(
+        "{address} has no object {}; remove any rule that expires objects there, and run `ringlog remote set` with the address and then `ringlog remote check`",
+        names::identity(home)
+    )))
+}
+
+/// The restore points of these homes, in the order of the homes.
+pub async fn points(objects: &Objects, homes: &[u64]) -> Result<Vec<Listed<PointName>>, Error> {
+    let mut all = Vec::new();
+    for home in homes {
+        all.extend(points_of(&objects.list_all(&names::points(*home), "").await?));
+    }
+    Ok(all)
 }
 
 /// Checks that a cluster may write into its home. `announced` is called again after the listing.
@@ -72,24 +111,44 @@ pub async fn check_own(
     home: u64,
     announced: impl Fn() -> Result<Announced, Error>,
 ) -> Result<(), Error> {
-    owner(objects, home).await?;
+    check_name(objects, home).await?;
     let folder = names::points(home);
     let found = objects.list(&folder, &format!("{folder}/{:012}", announced()?.0), PAGE_NAMES).await?;
     let (number, time_ms) = announced()?;
     let is_foreign = |point: Listed<PointName>| {
         point.name.number > number || point.name.number == number && point.name.time_ms != time_ms
     };
-    let why = if found.iter().any(|one| one.name == names::ended(home)) {
-        "another cluster was restored from it, and has taken it over; this one writes nothing there"
-    } else if points_of(&found).any(is_foreign) && !mutant("old-copy-uploads") {
-        "it has a restore point that this cluster does not know: these data directories are an old copy, or a second cluster runs with copies of them. Nothing is written there. `ringlog restore` gets the newer records, and `ringlog remote set` goes on from these"
-    } else {
-        return Ok(());
-    };
-    Err(Error::Taken(why.to_owned()))
+    if found.iter().any(|one| one.name == names::ended(home)) {
+        return Err(Error::Replaced);
+    }
+    if points_of(&found).any(is_foreign) && !mutant("old-copy-uploads") {
+        let why = "it has a restore point that this cluster does not know: these data directories are an old copy, or a second cluster runs with copies of them. Nothing is written there. `ringlog restore` gets the newer records, and `ringlog remote set` goes on from these";
+        return Err(Error::Taken(why.to_owned()));
+    }
+    Ok(())
 }
 
 /// Stops the uploads and the collector of the cluster that has this home.
 pub async fn end(objects: &Objects, home: u64, successor: u64) -> Result<(), Error> {
     objects.put(names::ended(home), vec![format!("{}\n", names::home(successor)).into()]).await
+}
+
+/// Says that the replaced cluster of this home still runs. Each sign has a new name, so its reader needs no
+/// clock of the store. `last` is the sign that the same node has written before.
+pub async fn sign(objects: &Objects, home: u64, last: &mut Option<String>) -> Result<(), Error> {
+    let name = names::sign(home, random_u64());
+    objects.put(name.clone(), vec!["This cluster was replaced, and still runs.\n".into()]).await?;
+    objects.delete(Vec::from_iter(last.replace(name))).await
+}
+
+/// The names of the signs in these homes.
+pub async fn signs(objects: &Objects, homes: &[u64]) -> Result<Vec<String>, Error> {
+    let mut all = Vec::new();
+    for home in homes {
+        let found = objects.list_all(&names::points(*home), &names::ended(*home)).await?;
+        all.extend(
+            found.into_iter().map(|one| one.name).filter(|name| Name::parse(name) == Some(Name::Sign)),
+        );
+    }
+    Ok(all)
 }

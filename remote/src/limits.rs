@@ -19,6 +19,9 @@ pub const CACHED_IDLE: Duration = Duration::from_secs(5);
 pub const FAILURE_KEPT: Duration = Duration::from_secs(1);
 /// An object that a consumer could not read counts as a problem for this long.
 pub const FAULT_SHOWN: Duration = Duration::from_secs(15 * 60);
+/// Reads of consumers that have failed for this long count as a problem, until none has failed for six times
+/// as long.
+pub const READS_FAIL_FOR: Duration = Duration::from_secs(10);
 /// The most footers, and the most listings, that a shard keeps.
 pub const MAX_CACHED_INDEXES: usize = 1024;
 /// The most names in a listing that searches for one segment.
@@ -33,9 +36,12 @@ pub const CALL_WITHIN: Duration = Duration::from_secs(15);
 pub const SLOWEST_BYTES_A_SECOND: u64 = 256 << 10;
 /// The most bytes of a restore point after decompression.
 pub const MAX_POINT_BYTES: u64 = 1 << 30;
-/// The search for a topic that few points have reads at most this many bytes of points, and this many points
-/// at once.
-pub const POINTS_SEARCHED: (u64, usize) = (32 << 20, 16);
+/// The search for a topic reads evenly spaced points with about this many bytes, and at most this many.
+pub const POINTS_SEARCHED: (u64, usize) = (32 << 20, 1500);
+/// The points that this search reads at once, and the logs whose segments a restore lists at once.
+pub const READ_AT_ONCE: usize = 16;
+/// How often an operator's request repeats a read that has failed.
+pub const READ_REPEATS: u32 = 2;
 /// The most threads of a broker that wait for the store.
 pub const MAX_THREADS: usize = 128;
 /// The file with the keys is read again after this time.

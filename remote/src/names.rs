@@ -15,6 +15,11 @@ pub fn home(home: u64) -> String {
     format!("{home:016x}")
 }
 
+/// The number of the home with this folder.
+pub fn parse_home(folder: &str) -> Option<u64> {
+    u64::from_str_radix(folder, 16).ok().filter(|id| home(*id) == folder)
+}
+
 /// The object that names the cluster of a home.
 pub fn identity(id: u64) -> String {
     format!("{CLUSTERS}/{}", home(id))
@@ -25,9 +30,14 @@ pub fn points(id: u64) -> String {
     format!("{}/points", home(id))
 }
 
-/// The object that marks a home as taken over by another cluster. It is last in a listing of the points.
+/// The object that marks a home as taken over by another cluster. A listing has it after the points.
 pub fn ended(id: u64) -> String {
     format!("{}/ended", points(id))
+}
+
+/// An object by which a replaced cluster says that it still runs. A listing has it after [`ended`].
+pub fn sign(id: u64, number: u64) -> String {
+    format!("{}/running-{number:016x}", points(id))
 }
 
 /// The folder of the journals.
@@ -45,9 +55,14 @@ pub fn journal(id: u64, point: u64, writer: u64, number: usize) -> String {
     format!("{}-{writer:016x}-{number:06}", before_journals(id, point))
 }
 
+/// The folder of the shares.
+pub fn shares(id: u64) -> String {
+    format!("{}/shares", home(id))
+}
+
 /// What one shard contributes to a point.
 pub fn share(id: u64, point: u64, writer: u64) -> String {
-    format!("{}/shares/{point:012}-{writer:016x}", home(id))
+    format!("{}/{point:012}-{writer:016x}", shares(id))
 }
 
 /// A branch of a log, without its offsets.
@@ -66,6 +81,11 @@ impl Folder {
     pub fn of(branch: Branch, log: PartitionId) -> Folder {
         let log = PartitionId { topic: branch.topic, ..log };
         Folder { home: branch.home, log, branch: (branch.epoch, branch.copied_ms) }
+    }
+
+    /// Whether an earlier release has begun the branch. It may then have two histories: see `overlaps.rs`.
+    pub fn may_have_two_histories(&self) -> bool {
+        self.branch.1 == 0
     }
 
     /// A name to list from: all segments that end after this offset have greater names.
@@ -142,6 +162,8 @@ pub enum Name {
     Share,
     /// See [`ended`].
     Ended,
+    /// See [`sign`].
+    Sign,
 }
 
 impl Name {
@@ -174,6 +196,7 @@ impl Name {
                 (Name::Point(point), point.to_string())
             }
             (["points", "ended"], _) => (Name::Ended, ended(home)),
+            (["points", _], ["running", number]) => (Name::Sign, sign(home, hex(number)?)),
             (["journal", _], [point, writer, number]) => {
                 let point = point.parse().ok()?;
                 (Name::Journal(home, point), journal(home, point, hex(writer)?, number.parse().ok()?))

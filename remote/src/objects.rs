@@ -14,7 +14,9 @@ use ringlog_reactor::{Workers, sleep, timeout};
 
 use crate::address::{Address, Place};
 use crate::bucket::{Bucket, Call, Error, Object};
-use crate::limits::{CALL_WITHIN, MAX_PACK_BYTES, PAGE_NAMES, SLOWEST_BYTES_A_SECOND};
+use crate::limits::{
+    CALL_WITHIN, FAILURE_KEPT, MAX_PACK_BYTES, PAGE_NAMES, READ_REPEATS, SLOWEST_BYTES_A_SECOND,
+};
 use crate::real::RealBucket;
 use crate::simulated::SimulatedBucket;
 
@@ -55,6 +57,8 @@ pub struct Objects {
     usage: Cell<Usage>,
     /// The rates for writes and for reads.
     rates: RefCell<[Option<Rate>; 2]>,
+    /// How often a failed read of a whole object, or a failed listing, is repeated.
+    repeats: Cell<u32>,
 }
 
 impl Objects {
@@ -71,6 +75,7 @@ impl Objects {
             bucket,
             usage: Cell::default(),
             rates: RefCell::default(),
+            repeats: Cell::default(),
         })
     }
 
@@ -87,6 +92,22 @@ impl Objects {
     /// Limits the writes and the reads of batches.
     pub fn set_rates(&self, rates: [Option<Rate>; 2]) {
         self.rates.replace(rates);
+    }
+
+    /// Repeats failed reads of whole objects and failed listings, for a request that has no later round.
+    pub fn repeat_failed_reads(&self) {
+        self.repeats.set(READ_REPEATS);
+    }
+
+    async fn read<T>(&self, kind: usize, bytes: u64, begin: &dyn Fn() -> Call<T>) -> Result<T, Error> {
+        let mut left = self.repeats.get();
+        loop {
+            match self.call(kind, bytes, begin()).await {
+                Err(Error::Unavailable(_)) if left > 0 => left -= 1,
+                outcome => return outcome,
+            }
+            sleep(FAILURE_KEPT).await;
+        }
     }
 
     fn count(&self, change: impl FnOnce(&mut Usage)) {
@@ -128,8 +149,8 @@ impl Objects {
 
     /// Reads a whole object that has about this many bytes.
     pub async fn get(&self, name: &str, bytes: u64) -> Result<Bytes, Error> {
-        let content =
-            self.call(GET, bytes.min(MAX_PACK_BYTES as u64), self.bucket.get(name.to_owned(), None)).await?;
+        let begin = || self.bucket.get(name.to_owned(), None);
+        let content = self.read(GET, bytes.min(MAX_PACK_BYTES as u64), &begin).await?;
         self.count(|usage| usage.read_bytes += content.len() as u64);
         Ok(content)
     }
@@ -149,8 +170,12 @@ impl Objects {
     /// The first `most` objects in a folder and its subfolders with names greater than `after`, sorted.
     pub async fn list(&self, folder: &str, after: &str, most: usize) -> Result<Vec<Object>, Error> {
         // The deadline counts 512 bytes for each name, which also covers a round trip for each page.
-        let call = self.bucket.list(folder.to_owned(), after.to_owned(), most);
-        let mut found = self.call(LIST, 512 * most as u64, call).await?;
+        let begin = || self.bucket.list(folder.to_owned(), after.to_owned(), most);
+        let mut found = self.read(LIST, 512 * most as u64, &begin).await?;
+        if found.iter().any(|object| object.name.as_str() <= after) {
+            let why = "the store ignores `start-after` in listings, so Ringlog cannot find its objects there";
+            return Err(Error::Unavailable(why.to_owned()));
+        }
         if !found.is_sorted_by_key(|object| &object.name) {
             found.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         }
@@ -170,7 +195,12 @@ impl Objects {
         }
     }
 
-    /// Deletes objects. Besides the collector, only the test of a new address does that, with its own object.
+    /// The names of the folders directly below the address, in any order.
+    pub async fn folders(&self) -> Result<Vec<String>, Error> {
+        self.read(LIST, 0, &|| self.bucket.folders()).await
+    }
+
+    /// Deletes objects. Only the collector deletes any that have records.
     pub(crate) async fn delete(&self, names: Vec<String>) -> Result<(), Error> {
         self.call(DELETE, names.len() as u64 * SLOWEST_BYTES_A_SECOND / 4, self.bucket.delete(names)).await
     }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use ringlog_reactor::marks::mutant;
 use ringlog_storage::{PartitionId, RemotePart};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -53,6 +54,9 @@ pub struct Topic {
     pub config: BTreeMap<String, String>,
     /// The topic's records are in the store.
     pub is_copied: bool,
+    /// In a partial point: the topic is as an exact point would have it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_exact: bool,
 }
 
 /// What one shard contributes to a point, or all of them.
@@ -108,10 +112,33 @@ pub struct LogRow {
     pub producers: Blob,
 }
 
+impl LogRow {
+    /// Takes the row of the last point instead, if that reaches further. A new leader does not know what the
+    /// journals of its predecessor have, and one that uploads nothing does not write them again.
+    fn keep_end_of(&mut self, last: &LogRow) {
+        // The collector must go on to see all segments that the leader reads.
+        let has_all_segments = self.part.spans().all(|(branch, _)| last.part.branches.contains(&branch));
+        if self.end < last.end && has_all_segments && !mutant("row-goes-back") {
+            let start = self.part.start;
+            *self = last.clone();
+            self.part.begin_at(start);
+            self.end = self.end.max(self.part.end);
+        }
+    }
+}
+
 impl Row {
     /// The id of the log with the partition's records.
     pub fn id(&self) -> PartitionId {
         PartitionId { topic: self.topic, partition: self.partition }
+    }
+
+    /// Takes the logs as the last point has them, where they reach further there.
+    pub fn keep_ends_of(&mut self, last: &Row) {
+        self.records.keep_end_of(&last.records);
+        if let Some((schedule, last)) = self.schedule.as_mut().zip(last.schedule.as_ref()) {
+            schedule.keep_end_of(last);
+        }
     }
 
     /// The logs of the partition, with their ids.
@@ -207,6 +234,27 @@ impl Point {
     /// The row of a partition.
     pub fn row(&self, id: PartitionId) -> Option<&Row> {
         self.share.rows.binary_search_by_key(&id, Row::id).ok().map(|at| &self.share.rows[at])
+    }
+
+    /// The rows of a topic.
+    pub fn rows_of(&self, topic: u64) -> &[Row] {
+        let rows = &self.share.rows;
+        &rows[rows.partition_point(|row| row.topic < topic)..rows.partition_point(|row| row.topic <= topic)]
+    }
+
+    /// The number of a topic's offsets that a restore brings.
+    pub fn records_of(&self, topic: u64) -> u64 {
+        let counts = self.rows_of(topic).iter().map(|row| (row.records.end - row.records.part.start) as u64);
+        counts.fold(0, u64::saturating_add)
+    }
+
+    /// The sum of the end offsets of a topic's logs. It is larger in a point that has later records.
+    pub fn ends_of(&self, topic: u64) -> u64 {
+        self.rows_of(topic)
+            .iter()
+            .flat_map(Row::logs)
+            .map(|(_, log)| log.end as u64)
+            .fold(0, u64::saturating_add)
     }
 
     /// Writes a point. All that it names must be in the store.

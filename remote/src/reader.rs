@@ -27,12 +27,12 @@ use crate::bucket::Error;
 use crate::homes;
 use crate::limits::{
     BLOCK_BYTES, CACHED_IDLE, FAILURE_KEPT, FAULT_SHOWN, MAX_CACHED_BYTES, MAX_CACHED_INDEXES,
-    MAX_RANGE_BYTES, NEAR_NAMES,
+    MAX_RANGE_BYTES, NEAR_NAMES, READS_FAIL_FOR,
 };
 use crate::names::{Folder, Listed, SegmentName};
 use crate::objects::Objects;
 use crate::pack::{Batch, Footer, read_blocks};
-use crate::segments::{Found, Walk, choose, gap, list};
+use crate::segments::{EARLIEST, Found, LATEST, Walk, choose, gap, list};
 
 /// How often a reader looks for room in the cache.
 const ROOM_CHECKED_EVERY: Duration = Duration::from_millis(10);
@@ -51,6 +51,8 @@ struct Cache {
     footers: RefCell<BTreeMap<String, Rc<Footer>>>,
     /// The last object that was missing or corrupt, and when.
     fault: RefCell<Option<(Error, Instant)>>,
+    /// Why the last read has failed, and the times of the first and the last failure since one has worked.
+    failure: RefCell<Option<(Error, Range<Instant>)>>,
 }
 
 /// One range of a segment that is being read, or has been read.
@@ -87,8 +89,15 @@ fn keep<K: Ord, V>(cache: &RefCell<BTreeMap<K, Rc<V>>>, key: K, value: V) -> Rc<
 
 impl Cache {
     /// Finds the segment with the first of these offsets.
-    async fn locate(&self, folder: Folder, offsets: Range<i64>) -> Result<(Found, Rc<Footer>), Error> {
-        let known = self.listings.borrow().get(&folder).and_then(|listed| choose(listed, offsets.clone()));
+    async fn locate(
+        &self,
+        folder: Folder,
+        offsets: Range<i64>,
+        is_restored: bool,
+    ) -> Result<(Found, Rc<Footer>), Error> {
+        let choose =
+            |listed: &[_]| choose(listed, offsets.clone(), if is_restored { EARLIEST } else { LATEST });
+        let known = self.listings.borrow().get(&folder).and_then(|listed| choose(listed));
         if let Some(found) = known {
             match self.footer(&found).await {
                 // The collector may have deleted one of two segments that overlap.
@@ -98,9 +107,9 @@ impl Cache {
         }
         let listed =
             keep(&self.listings, folder, list(&self.objects, folder, offsets.start, NEAR_NAMES).await?);
-        let Some(found) = choose(&listed, offsets.clone()) else {
+        let Some(found) = choose(&listed) else {
             // A directory that is not mounted looks empty. That is an outage, and not a loss of data.
-            homes::owner(&self.objects, folder.home).await?;
+            homes::find(&self.objects, folder.home).await?;
             return Err(gap(folder, &listed, offsets).0);
         };
         Ok((found.clone(), self.footer(&found).await?))
@@ -123,7 +132,7 @@ impl Cache {
         is_restored: bool,
         end: &Cell<Option<i64>>,
     ) -> Result<Run, Error> {
-        let (found, footer) = self.locate(folder, offsets.clone()).await?;
+        let (found, footer) = self.locate(folder, offsets.clone(), is_restored).await?;
         let later =
             &footer.blocks[footer.blocks.partition_point(|block| block.offsets.end <= found.offsets.start)..];
         let mut last_byte = later[0].bytes.end.max(later[0].bytes.start + bytes as u64);
@@ -146,7 +155,7 @@ impl Cache {
             // Without the next footer, the ranges after this segment would wait for one more request.
             reached("next footer read ahead");
             let cache = Rc::clone(self);
-            spawn(async move { drop(cache.locate(folder, next).await) }).detach();
+            spawn(async move { drop(cache.locate(folder, next, is_restored).await) }).detach();
         }
         let read = read_blocks(&self.objects, &name, blocks, is_restored).await;
         if let Err(error) = &read {
@@ -154,12 +163,24 @@ impl Cache {
             self.listings.borrow_mut().remove(&folder);
             self.footers.borrow_mut().remove(&name);
             if matches!(error, Error::Missing(_)) {
-                homes::owner(&self.objects, folder.home).await?;
+                homes::find(&self.objects, folder.home).await?;
             }
         }
         let batches =
             read?.into_iter().flatten().filter(|(header, _)| header.base_offset < found.offsets.end);
         Ok(Run { batches: batches.collect(), aborted: Arc::clone(&footer.aborted) })
+    }
+
+    /// Remembers how a load has ended, for [`Reader::fault`].
+    fn note(&self, error: Option<&Error>) {
+        let first = self.failure.take().map_or_else(now, |(_, times)| times.start);
+        match error.cloned() {
+            Some(error @ (Error::Missing(_) | Error::Damaged(..))) => {
+                drop(self.fault.replace(Some((error, now()))))
+            }
+            Some(error) => drop(self.failure.replace(Some((error, first..now())))),
+            None => {}
+        }
     }
 
     /// The load that has an offset, or is about to.
@@ -220,9 +241,7 @@ impl Cache {
                 cache.upgrade().ok_or_else(|| Error::Unavailable("it has another address now".to_owned()))?;
             let run = cache.fetch(span, bytes, is_restored, &known_end).await;
             cache.loads.borrow().get(&(id, offset)).inspect(|load| load.used_at.set(now()));
-            if let Err(error @ (Error::Missing(_) | Error::Damaged(..))) = &run {
-                cache.fault.replace(Some((error.clone(), now())));
-            }
+            cache.note(run.as_ref().err());
             run.map(Rc::new)
         };
         let result = fetch.boxed_local().shared();
@@ -295,7 +314,7 @@ impl Cache {
         until: i64,
         time_ms: i64,
     ) -> Result<Option<(i64, i64)>, Error> {
-        homes::owner(&self.objects, part.last_branch().home).await?;
+        homes::find(&self.objects, part.last_branch().home).await?;
         let mut walk = Walk::new(&self.objects, id, &part, 0);
         while let Some(found) = walk.next().await?.filter(|found| found.offsets.start < until) {
             if found.segment.name.newest_ms < time_ms {
@@ -356,12 +375,17 @@ impl Reader {
             listings: Default::default(),
             footers: Default::default(),
             fault: Default::default(),
+            failure: Default::default(),
         }))
     }
 
-    /// What a consumer has lately found missing or corrupt.
+    /// What a consumer has lately found missing or corrupt, or why its reads keep failing.
     pub fn fault(&self) -> Option<Error> {
-        self.0.fault.borrow().clone().filter(|(_, at)| at.elapsed() < FAULT_SHOWN).map(|(error, _)| error)
+        self.0.failure.borrow_mut().take_if(|(_, times)| times.end.elapsed() > 6 * READS_FAIL_FOR);
+        let lasting =
+            self.0.failure.borrow().clone().filter(|(_, times)| times.end - times.start >= READS_FAIL_FOR);
+        let fault = self.0.fault.borrow().clone().filter(|(_, at)| at.elapsed() < FAULT_SHOWN);
+        fault.map(|(error, _)| error).or(lasting.map(|(error, _)| error))
     }
 
     /// Frees the batches that no reader has wanted for a while.

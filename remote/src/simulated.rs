@@ -38,6 +38,8 @@ struct State {
     /// The delayed writes, each with its time. A write without content is a delete.
     late: RefCell<Vec<(i64, Write)>>,
     behaviour: Cell<Behaviour>,
+    /// How far the clock of the store is ahead of its caller's.
+    skew_ms: Cell<i64>,
     calls: Cell<u64>,
     fetched_bytes: Cell<u64>,
 }
@@ -63,6 +65,21 @@ impl SimulatedBucket {
     /// Sets how calls behave from now on.
     pub fn set_behaviour(&self, behaviour: Behaviour) {
         self.0.behaviour.set(behaviour);
+    }
+
+    /// Sets how far the times of new objects are ahead of the writer's clock.
+    pub fn set_clock_skew(&self, skew_ms: i64) {
+        self.0.skew_ms.set(skew_ms);
+    }
+
+    /// Copies all objects into a new store. As with `cp -r`, their times say nothing about their order.
+    pub fn copy_as(&self, name: &str) -> SimulatedBucket {
+        let copy = SimulatedBucket::create(name);
+        for (name, (content, _)) in self.0.objects.borrow().iter() {
+            let written_ms = wall_clock_ms() - (random_u64() % 1000) as i64;
+            copy.0.objects.borrow_mut().insert(name.clone(), (content.clone(), written_ms));
+        }
+        copy
     }
 
     /// The names of all objects.
@@ -122,7 +139,7 @@ impl State {
         let mut objects = self.objects.borrow_mut();
         for (name, content) in write {
             match content {
-                Some(content) => objects.insert(name, (content, wall_clock_ms())),
+                Some(content) => objects.insert(name, (content, wall_clock_ms() + self.skew_ms.get())),
                 None => objects.remove(&name),
             };
         }
@@ -162,6 +179,16 @@ impl Bucket for SimulatedBucket {
             );
             found.sort_by_cached_key(|_| random_u64());
             Ok(found)
+        })
+    }
+
+    fn folders(&self) -> Call<Vec<String>> {
+        self.call(Vec::new(), |state| {
+            let objects = state.objects.borrow();
+            let mut all =
+                Vec::from_iter(objects.keys().filter_map(|name| Some(name.split_once('/')?.0.to_owned())));
+            all.dedup();
+            Ok(all)
         })
     }
 

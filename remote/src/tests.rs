@@ -2,6 +2,7 @@
 
 mod collecting;
 mod formats;
+mod lineages;
 mod reading;
 mod stores;
 

@@ -404,6 +404,20 @@ const MUTANTS: &[Mutant] = &[
         "T6 collector",
     )
     .found_by(Finder::Remote),
+    mutant("homes-by-time", "the times of objects decide which cluster is the newest", "T8 operator")
+        .found_by(Finder::Remote),
+    mutant("copy-into-old-folder", "a copy that begins again changes earlier points", "T8 operator")
+        .found_by(Finder::Broker),
+    mutant("row-goes-back", "a paused topic loses its backup at a restart", "T8 operator")
+        .found_by(Finder::Broker),
+    mutant("late-is-dead", "a running cluster loses its store and its objects", "T8 operator")
+        .found_by(Finder::Broker),
+    mutant("restore-takes-newest", "a restore takes the newest of several topics", "T8 operator")
+        .found_by(Finder::Broker),
+    mutant("copy-is-own-store", "a restore from a copy reads at the own address", "T8 operator")
+        .found_by(Finder::Broker),
+    mutant("restore-adds-settings", "a restore leaves the settings of an empty topic", "T8 operator")
+        .found_by(Finder::Broker),
     mutant("mirror-skips-compare", "a mirror goes on after its source has lost records", "O6 mirrors")
         .found_by(Finder::Broker),
     mutant("promote-does-not-wait", "a mirror ends while its source is written to", "O6 mirrors")

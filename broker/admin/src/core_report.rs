@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ringlog_broker_base::health::Cause;
 use ringlog_broker_base::limits::MAX_CONSOLE_MOVES;
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::meters::{Listener, Requests, Traffic, Transferred};
@@ -151,7 +152,9 @@ pub async fn why_not_serving(shard: Rc<Shard>) -> Option<String> {
     if let Health::Failed(reason) = shard.store().health() {
         return Some(format!("the storage of core {} has failed: {reason}", shard.index()));
     }
-    if let Some(worst) = shard.health().own().first().filter(|worst| worst.severity == Severity::Down) {
+    // The clients of a replaced cluster belong to its successor.
+    let is_fatal = |one: &&Symptom| one.severity == Severity::Down || one.cause == Cause::Replaced.word();
+    if let Some(worst) = shard.health().own().iter().find(is_fatal) {
         return Some(format!("node {}: {}", shard.node().number, worst.words));
     }
     if shard.replicas().is_some_and(|replicas| !replicas.has_contact()) {

@@ -28,6 +28,8 @@ pub enum Cause {
     FollowersUnreached,
     Diverged,
     OtherCluster,
+    /// Another cluster was restored from this one's object store, and has taken it over.
+    Replaced,
     DiskSlow,
     MetadataLate,
     Recovering,
@@ -49,6 +51,7 @@ impl Cause {
             Cause::FollowersUnreached => ("followers_unreached", Severity::Fault),
             Cause::Diverged => ("diverged", Severity::Fault),
             Cause::OtherCluster => ("other_cluster", Severity::Fault),
+            Cause::Replaced => ("replaced", Severity::Fault),
             Cause::DiskSlow => ("disk_slow", Severity::Weak),
             Cause::MetadataLate => ("metadata_late", Severity::Weak),
             Cause::Recovering => ("recovering", Severity::Weak),

@@ -392,6 +392,16 @@ pub const COMMITS_HELD_FOR: Duration = Duration::from_millis(500);
 pub const SHARES_WITHIN: Duration = Duration::from_secs(600);
 /// How long the deletion of a topic, or the stop of a node, waits for its last restore point.
 pub const LAST_POINT_WITHIN: Duration = Duration::from_secs(10);
+/// How long `ringlog remote point` waits for a point that is in progress, before it begins its own.
+pub const OTHER_POINT_AWAITED: Duration = Duration::from_secs(2);
+/// How often a request begins a point, if others end it.
+pub const POINT_ATTEMPTS: u32 = 5;
+/// A replaced cluster says at least this often that it still runs.
+pub const SIGN_EVERY: Duration = Duration::from_secs(60);
+/// For this long after its last sign, nothing of a replaced cluster is deleted.
+pub const SIGN_COUNTS_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+/// A request to take a store over continues the wait of one that came at most this much earlier.
+pub const WATCH_ASKED_WITHIN: Duration = Duration::from_secs(5);
 /// The logs that a shard restores from segments at the same time.
 pub const RESTORED_AT_ONCE: usize = 4;
 /// How often a Kafka fetch checks whether the object store has answered.

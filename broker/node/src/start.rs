@@ -19,8 +19,10 @@ use ringlog_broker_base::security::node::NodeSecurity;
 use ringlog_broker_base::security::secrets::Files;
 use ringlog_broker_base::security::state::Security;
 use ringlog_broker_control::inside::Inside;
+use ringlog_broker_engine::ops::backup::Backup;
 use ringlog_broker_engine::shard::clients::Clients;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_offsite::remote::registry::Remote;
 use ringlog_reactor::{CoreConfig, CoreThread, launch, mailbox, now, spawn};
 use ringlog_storage::{PreviousGeneration, RecoverySummary, Way};
 
@@ -146,6 +148,9 @@ async fn run_in_folder(
     };
     let refused = until(stop, serving).await.transpose();
     stage.enter(last_phase(refused.as_ref().err()));
+    if accepting.is_some() && refused.is_ok() {
+        cores.call(HOME_SHARD, Remote::make_last_point).await;
+    }
     if has_gateways {
         send_clients_away(&cores).await;
     }

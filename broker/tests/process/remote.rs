@@ -44,7 +44,7 @@ fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
     let first = old.run(&["consume", "events", "--group", "billing", "--count", "40"]).text().to_owned();
     make_point(&old);
     assert!(old.run(&["remote", "check", "--read"]).text().contains("are whole"));
-    assert!(old.run(&["restore", "--list"]).text().contains("Z  exact"));
+    assert!(old.run(&["restore", "--list"]).text().contains("Z  exact    cluster "));
     web.until("/metrics", |page| page.text().contains("ringlog_remote_"));
     web.until("/console/nodes", |page| page.text().contains(url.trim_end_matches('/')));
 
@@ -74,7 +74,10 @@ fn a_broker_is_drilled_replaced_and_restored_by_the_commands() {
     assert!(
         run(&mut old.ringlog(&["remote", "status"])).code(1).text().contains("another cluster was restored")
     );
-    assert!(old.run(&["cluster", "status"]).stderr.contains("another cluster was restored"));
+    patiently(|_| run(&mut old.ringlog(&["cluster", "status"])).text().contains("sick").then_some(()))
+        .expect("a symptom");
+    assert!(refusal(&old, 1, &["cluster", "status"]).contains("another cluster was restored"));
+    web.until("/health/ready", |page| page.text().contains("another cluster was restored"));
 }
 
 #[test]
@@ -97,7 +100,10 @@ fn queues_go_on_after_a_restore_without_a_worker_and_their_dead_letters_are_redr
     new.run(&["topic", "delete", "jobs"]);
     new.create_topic("jobs", 1);
     make_point(&new);
-    assert!(new.run(&["restore", "--topic", "jobs", "--as", "old"]).stderr.contains("had its name before"));
+    assert!(
+        refusal(&new, 1, &["restore", "--topic", "jobs", "--as", "old"])
+            .contains("2 topics have had the name")
+    );
 }
 
 #[test]
@@ -114,9 +120,15 @@ fn a_second_command_follows_a_restore_that_waits_for_its_journal() {
     assert!(refusal(&broker, 1, &restore).contains("stay closed"));
     assert!(refusal(&broker, 1, &restore).contains("restore --wait"));
     assert!(refusal(&broker, 1, &["restore", "--wait"]).contains("stay closed"));
+    broker.run(&["restore", "--cancel"]);
+    assert!(refusal(&broker, 1, &["restore", "--wait"]).contains("was cancelled"));
+    assert!(refusal(&broker, 1, &restore).contains("stay closed"));
     std::fs::rename(away.path().join("journal"), &journals).unwrap();
     patiently(|_| {
-        run(&mut broker.ringlog(&["restore", "--wait"])).stderr.contains("no restore goes on").then_some(())
+        run(&mut broker.ringlog(&["restore", "--wait"]))
+            .stderr
+            .contains("restored: topic `events` with 1 record,")
+            .then_some(())
     })
     .expect("it ends");
     assert_eq!(broker.run(&["consume", "copy", "--until-end"]).text(), "kept\n");

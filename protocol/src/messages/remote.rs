@@ -6,17 +6,20 @@ use rkyv::{Archive, Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum RemoteRequest {
-    /// Changes nothing, and does not ask the store. The reply has a `status`.
+    /// Changes nothing, and does not ask the store. The reply has a `status`. After a restore, it has
+    /// that one's point in `points`, and in `notes` what it has brought, unless it was cancelled.
     Describe,
     /// Gives the cluster a store, or changes its settings. The reply has `notes`, or `waits`.
     Set(RemoteSpec),
     /// Ends the uploads and the restore points. The store stays as it is.
     Unset,
-    /// Lists the restore points of the cluster's store, or of the given store. The reply has `points`.
+    /// Lists the restore points of the cluster's store, or of the given store. The reply has `points`,
+    /// and in `notes` the cluster of each.
     ListPoints(Option<StoreAddress>),
     /// Makes a restore point now. The reply has it in `points`, and in `notes` why it is not exact.
     MakePoint,
-    /// Begins a restore. The reply has its point in `points` and `notes`, or `waits`.
+    /// Begins a restore. The reply has its point in `points` and `notes`, of which the first says what it
+    /// brings. Or it has `waits`.
     Restore(RestoreSpec),
     /// Ends a restore, and deletes the topics that it has not finished.
     CancelRestore,
@@ -66,11 +69,11 @@ pub struct RestoreSpec {
     pub new_name: Option<String>,
     /// The point must be from this time or before it, in Unix milliseconds.
     pub at_ms: Option<i64>,
-    /// Whether a restore point that is not exact may be used.
+    /// Whether a restore point that is not exact may be used, and old segments may be missing.
     pub takes_partial: bool,
     /// The cluster only reads the store, now and later.
     pub is_drill: bool,
-    /// Skips the wait that verifies that the old cluster has stopped.
+    /// Takes the store over at once, even if the old cluster still runs.
     pub is_urgent: bool,
     /// Settings that the topics get instead of their old ones.
     pub settings: Vec<(String, String)>,

@@ -185,6 +185,12 @@ impl Bucket for RealBucket {
         })
     }
 
+    fn folders(&self) -> Call<Vec<String>> {
+        self.call(String::new(), async |store, _| {
+            Ok(store.list_with_delimiter(None).await?.common_prefixes.into_iter().map(String::from).collect())
+        })
+    }
+
     fn delete(&self, names: Vec<String>) -> Call<()> {
         self.call(String::new(), async |store, _| {
             let paths = stream::iter(names).map(|name| Ok(Path::from(name)));

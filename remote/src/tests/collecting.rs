@@ -3,17 +3,21 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use ringlog_reactor::{sleep, wall_clock_ms};
+use ringlog_storage::RemoteReader;
 
 use super::*;
-use crate::check::check;
-use crate::collector::collect;
+use crate::check::{check, survey};
+use crate::collector::{Collector, Keep};
 use crate::homes;
 use crate::journals::JournalWriter;
 use crate::names::{self, PointName};
 use crate::point::{LogRow, Point, Row, Share};
+use crate::reader::Reader;
+use crate::segments::{LATEST, Walk};
 
-const KEEP_MS: i64 = 25_000;
+const KEEP: Keep = Keep { ms: 25_000, points: 2 };
 
 fn row(log: PartitionId, part: RemotePart, first_point: u64) -> Row {
     let records = LogRow { end: part.end, part, first_point, writer: 1, producers: Default::default() };
@@ -50,8 +54,13 @@ async fn journal(objects: &Rc<Objects>, number: u64, offset: i64) -> String {
     writer.flush().await.map(|()| names::journal(HOME, number, 1, 1)).unwrap()
 }
 
+fn collector(objects: &Objects) -> Collector<'_> {
+    let next_point = &|| async {}.boxed_local();
+    Collector { objects, home: HOME, adopted: &[], keep: KEEP, may_delete: &|| true, next_point }
+}
+
 async fn collected(objects: &Objects) -> Result<usize, crate::bucket::Error> {
-    collect(objects, (HOME, &[]), KEEP_MS, &|| true).await
+    collector(objects).collect().await
 }
 
 #[test]
@@ -98,7 +107,7 @@ fn the_collector_deletes_what_no_kept_point_needs_and_nothing_else() {
         upload(folder(new, 0), 0..10).await;
         let mut left = bucket.names();
         left.retain(|name| !gone.contains(name));
-        assert!(collect(&objects, (HOME, &[]), KEEP_MS, &|| false).await.is_err());
+        assert!(Collector { may_delete: &|| false, ..collector(&objects) }.collect().await.is_err());
         assert_eq!((collected(&objects).await, bucket.names()), (Ok(gone.len()), left));
         for listed in homes::points(&objects, &[HOME]).await.unwrap() {
             let findings = RefCell::default();
@@ -152,5 +161,52 @@ fn the_check_names_gaps_and_finds_damage_when_it_reads() {
                 "{faults:?}"
             );
         }
+    });
+}
+
+#[test]
+fn no_jump_of_a_clock_deletes_a_point_or_a_new_segment() {
+    run(None, async |bucket, objects| {
+        for number in 1..=3 {
+            bucket.set_clock_skew(number as i64 * 100 * KEEP.ms);
+            point(&objects, number, Vec::new(), (true, false)).await;
+        }
+        assert_eq!(collected(&objects).await, Ok(0));
+
+        // The first segment of a new topic looks older than all points.
+        point(&objects, 4, Vec::new(), (true, false)).await;
+        point(&objects, 5, Vec::new(), (true, false)).await;
+        bucket.set_clock_skew(0);
+        let name = segment(&objects, Folder::of(branch(LOG), LOG), 0..10, 1).await;
+        let with_row = || point(&objects, 6, vec![row(LOG, part(LOG, 0..10), 6)], (true, false));
+        let next_point = &|| with_row().map(drop).boxed_local();
+        assert_eq!(Collector { next_point, ..collector(&objects) }.collect().await, Ok(1));
+        assert!(bucket.content(&name).is_some());
+    });
+}
+
+#[test]
+fn the_check_names_two_histories_in_a_folder_and_each_point_keeps_its_own() {
+    run(None, async |_, objects| {
+        let folder = Folder::of(branch(LOG), LOG);
+        let log = row(LOG, part(LOG, 0..20), 1).records;
+        let mixed = async || survey(&objects, LOG, &log, LATEST, false).await.unwrap().mixed;
+        for offsets in [0..10, 5..20] {
+            segment(&objects, folder, offsets, 1).await;
+        }
+        assert_eq!(mixed().await, None, "two leaders have uploaded the same batches");
+        let before_ms = wall_clock_ms();
+        sleep(Duration::from_secs(1)).await;
+        let later = segment(&objects, folder, 0..20, 2).await;
+        assert_eq!(mixed().await, Some(0..10));
+        let restored = RemotePart { restored_end: 20, ..log.part.clone() };
+        for (part, time_ms, is_later) in
+            [(&log.part, before_ms, false), (&log.part, wall_clock_ms(), true), (&restored, LATEST, false)]
+        {
+            let found = Walk::new(&objects, LOG, part, 0).as_of(time_ms).next().await.unwrap().unwrap();
+            assert_eq!(found.segment.name.to_string() == later, is_later);
+        }
+        let read = Reader::new(&objects).read(LOG, restored, 3..20, 1).await.unwrap();
+        assert_eq!(read.bytes, batch(3, 1).len());
     });
 }

@@ -17,7 +17,7 @@ fn example_pack() -> Vec<u8> {
     simulation.run(async { packed(LOG, 10..13, 3).await.finish(vec![ABORTED]).await.unwrap().concat() })
 }
 
-fn example_names() -> [String; 5] {
+fn example_names() -> [String; 6] {
     let folder = Folder { home: HOME, log: LOG.schedule_log(), branch: (4, 0) };
     [
         SegmentName { folder, offsets: 10..13, newest_ms: 1_700_000_000_000, uploaded_ms: 1_700_000_000_009 }
@@ -26,6 +26,7 @@ fn example_names() -> [String; 5] {
         names::journal(HOME, 12, 0xdef, 1),
         names::share(HOME, 12, 0xdef),
         names::ended(HOME),
+        names::sign(HOME, 0xdef),
     ]
 }
 
@@ -40,6 +41,7 @@ fn example_point() -> Point {
         partitions: 4,
         config: Default::default(),
         is_copied: true,
+        is_exact: false,
     };
     let offsets = [("billing".to_owned(), vec![(7, 3, 14, String::new())])].into();
     Point {

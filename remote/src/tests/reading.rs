@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ringlog_reactor::sleep;
+use ringlog_reactor::{sleep, timeout};
 use ringlog_storage::{ReadError, RemoteReader};
 
 use super::*;
@@ -149,5 +149,22 @@ fn of_segments_that_overlap_the_later_upload_counts_also_for_a_time() {
         for (time_ms, found) in [(-5, Some((3, 3))), (17, Some((17, 17))), (35, None)] {
             assert_eq!(reader.find_time(LOG, part(LOG, 3..40), 35, time_ms).await, Ok(found));
         }
+    });
+}
+
+#[test]
+fn reads_that_keep_failing_are_a_fault_until_one_works() {
+    run(None, async |bucket, objects| {
+        segment(&objects, Folder::of(branch(LOG), LOG), 0..10, 10).await;
+        let reader = Reader::new(&objects);
+        let all = part(LOG, 0..10);
+        bucket.set_behaviour(Behaviour::Down);
+        for (seconds, is_fault) in [(3, false), (10, true)] {
+            assert!(timeout(Duration::from_secs(seconds), read_all(&reader, LOG, &all, 10)).await.is_err());
+            assert_eq!(reader.fault().is_some(), is_fault);
+        }
+        bucket.set_behaviour(Behaviour::Sound);
+        read_all(&reader, LOG, &all, 10).await.unwrap();
+        assert_eq!(reader.fault(), None);
     });
 }

@@ -32,6 +32,7 @@ async fn suite(objects: &Objects, (large_bytes, many): (usize, usize)) {
     assert!(some.iter().map(|one| &one.name).eq(&names[3..5]));
     assert_eq!(objects.list("a", "", many + 10).await.unwrap().len(), many + 2);
     assert_eq!(objects.list("none", "", 1).await, Ok(Vec::new()));
+    assert!(objects.folders().await.unwrap().contains(&"a".to_owned()));
 
     for some in names.chunks(100) {
         objects.delete([some, &["a/none".to_owned()]].concat()).await.unwrap();
@@ -80,7 +81,7 @@ fn a_call_that_never_returns_fails_at_its_deadline() {
 #[test]
 fn a_copy_of_a_cluster_stops_at_a_point_that_it_has_not_made() {
     run_and_find(&["old-copy-uploads"], async |_, objects| {
-        let home = homes::create(&objects, "one").await.unwrap();
+        let home = homes::create(&objects, "one", &[]).await.unwrap();
         let check = async |announced| homes::check_own(&objects, home, || Ok(announced)).await;
         check((0, 0)).await.unwrap();
         Point::default()

@@ -22,7 +22,7 @@ pub fn show(admin: &Admin, json: bool) -> Result<(), Failure> {
         false => output.print(|out| write(&status, out))?,
     }
     // The cluster works without its object store, so problems of the store change neither the state nor the
-    // exit code.
+    // exit code. Only a cluster that was replaced has a symptom.
     if !json
         && status.state != State::NoQuorum
         && let Ok(remote) = block_on(admin.remote_status())

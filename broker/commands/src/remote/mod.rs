@@ -106,8 +106,8 @@ struct Settings {
     /// The bytes a second that each broker may read for consumers; 0 for no limit [default: 0]
     #[arg(long, value_name = "RATE", value_parser = parse_rate)]
     fetch_rate: Option<u64>,
-    /// When this cluster takes the address over from an earlier one: do not wait to see that it has stopped
-    #[arg(long)]
+    /// If this cluster takes the address over from another: do so at once, even if that one still runs
+    #[arg(long, visible_alias = "take-over")]
     now: bool,
 }
 

@@ -60,7 +60,7 @@ pub fn ask_when_silent(
         let Some((point_ms, left_ms)) = reply.waits else { return Ok(reply) };
         let first = first.get_or_insert_with(|| {
             let seconds = left_ms.div_ceil(1000);
-            say!("the last restore point is from {}; waiting {seconds} s to see that its cluster has stopped (--now does not wait)", time(point_ms));
+            say!("the last restore point is from {}; waiting {seconds} s to see that its cluster has stopped (--take-over does not wait)", time(point_ms));
             point_ms
         });
         if *first != point_ms {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use ringlog_broker_http::describe::position::parse_time;
-use ringlog_client::{Admin, RemoteRequest, RestorePoint, RestoreSpec, StoreAddress, block_on};
+use ringlog_client::{Admin, RemoteReply, RemoteRequest, RestorePoint, RestoreSpec, StoreAddress, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::{say, wall_clock_ms};
 use serde_json::json;
@@ -54,7 +54,8 @@ pub struct RestoreArgs {
     /// zone, it is UTC [default: now]
     #[arg(long, value_name = "TIME", value_parser = parse_at, allow_hyphen_values = true)]
     at: Option<i64>,
-    /// Also take a point that is not exact: some partitions are older, and transactions may be half there
+    /// Also take a point that is not exact: some partitions are older, and transactions may be half there.
+    /// And open a topic although old segments of it are missing
     #[arg(long)]
     partial: bool,
     /// A setting that the topics get instead of their old one; may be given more than once
@@ -63,8 +64,8 @@ pub struct RestoreArgs {
     /// Restore everything into an empty broker that never writes to the store, and check the objects
     #[arg(long)]
     drill: bool,
-    /// Do not wait to see that the old cluster has stopped
-    #[arg(long)]
+    /// Take the store over at once, even from a cluster that still runs. That one has no backup from then on
+    #[arg(long, visible_alias = "take-over")]
     now: bool,
     /// List the restore points, and restore nothing
     #[arg(long, conflicts_with_all = ["topic", "at", "drill", "set", "cancel"])]
@@ -117,7 +118,9 @@ pub fn run(args: &RestoreArgs) -> Result<(), Failure> {
         return Ok(());
     }
     if args.wait {
-        wait(&admin)?;
+        if let Some(brought) = wait(&admin)? {
+            say!("restored: {brought}");
+        }
         say!("no restore goes on; `ringlog topic list` shows what is there");
         return Ok(());
     }
@@ -136,7 +139,9 @@ pub fn run(args: &RestoreArgs) -> Result<(), Failure> {
     let at = begun.points.first().map(|point| time(point.time_ms)).unwrap_or_default();
     say!("restoring from the point of {at}");
     say_notes(&begun);
-    wait(&admin)?;
+    if let Some(brought) = wait(&admin)? {
+        say!("restored: {brought}");
+    }
     match args.new_name.as_ref().or(args.topic.as_ref()) {
         Some(name) if block_on(admin.topic(name)).is_err() => {
             return Err(Failure::said("the restore was cancelled"));
@@ -146,14 +151,12 @@ pub fn run(args: &RestoreArgs) -> Result<(), Failure> {
         None if block_on(admin.remote_status())?.is_read_only => {
             return Err(Failure::said("the restore was cancelled"));
         }
-        None => say!(
-            "the cluster is restored, and uses the store from now on; restart its clients. Old segments were not read: `ringlog remote check` shows whether they are all there"
-        ),
+        None => say!("the cluster is restored, and uses the store from now on; restart its clients"),
     }
     Ok(())
 }
 
-/// A restore reads no old segment, so a drill also checks that the old segments exist.
+/// Checks the newest point too, which the drill may not have restored.
 fn end_drill(admin: &Admin) -> Result<(), Failure> {
     let found = check::wait(admin, false)?;
     check::lines(&found, false).iter().for_each(|line| say!("{}", one_line(line)));
@@ -164,18 +167,21 @@ fn end_drill(admin: &Admin) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Waits until no restore is running.
-fn wait(admin: &Admin) -> Result<(), Failure> {
+/// Waits until no restore is running. Returns what the last one has brought, and fails if it was cancelled.
+fn wait(admin: &Admin) -> Result<Option<String>, Failure> {
     let style = ProgressStyle::with_template("{bar:40} {pos}/{len} partitions restored").expect("a template");
     let (bar, mut said) = (ProgressBar::new(0).with_style(style), Vec::new());
     loop {
-        let status = block_on(admin.remote_status()).inspect_err(|_| {
+        let RemoteReply { status, points, notes, .. } = block_on(admin.remote(RemoteRequest::Describe)).inspect_err(|_| {
             bar.finish_and_clear();
             say!("the cluster goes on with the restore when its brokers run; `ringlog restore --wait` follows it");
         })?;
         let Some(restore) = status.restore else {
             bar.finish_and_clear();
-            return Ok(());
+            return match (points.first(), notes.first()) {
+                (Some(_), None) => Err(Failure::said("the restore was cancelled")),
+                (_, brought) => Ok(brought.map(|message| one_line(message).into())),
+            };
         };
         let most = bar.length().unwrap_or(0).max(restore.partitions.into());
         bar.set_length(most);
@@ -207,17 +213,22 @@ fn wait(admin: &Admin) -> Result<(), Failure> {
 }
 
 fn list(admin: &Admin, from: Option<StoreAddress>, json: bool) -> Result<(), Failure> {
-    let (points, mut output) =
-        (block_on(admin.remote(RemoteRequest::ListPoints(from)))?.points, Output::open()?);
+    let RemoteReply { points, notes: clusters, .. } =
+        block_on(admin.remote(RemoteRequest::ListPoints(from)))?;
+    let mut output = Output::open()?;
+    // A broker of an earlier release names no cluster.
+    let rows = || points.iter().enumerate().map(|(at, point)| (point, clusters.get(at)));
     if json {
-        let of = |point: &RestorePoint| json!({"time": time(point.time_ms), "time_ms": point.time_ms, "exact": point.is_exact});
-        return output.write_json(&Vec::from_iter(points.iter().map(of)));
+        let of = |(point, cluster): (&RestorePoint, Option<&String>)| json!({"time": time(point.time_ms), "time_ms": point.time_ms, "exact": point.is_exact, "cluster": cluster});
+        return output.write_json(&Vec::from_iter(rows().map(of)));
     }
     if points.is_empty() {
         return Err(Failure::said("the store has no restore point; check the address, and its prefix"));
     }
-    let kind = |point: &RestorePoint| if point.is_exact { "exact" } else { "partial" };
-    output.print(|out| {
-        points.iter().try_for_each(|point| writeln!(out, "{}  {}", time(point.time_ms), kind(point)))
-    })
+    let line = |(point, cluster): (&RestorePoint, Option<&String>)| {
+        let kind = if point.is_exact { "exact" } else { "partial" };
+        let cluster = cluster.map(|id| format!("  cluster {}", one_line(id))).unwrap_or_default();
+        format!("{}  {kind:7}{cluster}", time(point.time_ms))
+    };
+    output.print(|out| rows().try_for_each(|row| writeln!(out, "{}", line(row).trim_end())))
 }

@@ -7,8 +7,8 @@ use ringlog_broker_base::metadata::topic::Topic;
 
 /// The object store of the cluster. Only on the controller's shard.
 pub trait Backup {
-    /// Makes a restore point with all that is on stable storage now. It gives up after a few seconds, and does
-    /// nothing if the cluster writes to no store.
+    /// Makes a restore point with all that is on stable storage now. It gives up after a few seconds, and
+    /// does nothing if the cluster writes to no store.
     fn make_last_point(self: Rc<Self>) -> LocalBoxFuture<'static, ()>;
 
     /// The number of a topic's offsets that only the store has. `None`: a leader has not reported.

@@ -4,7 +4,7 @@ use ringlog_broker_native_connection::request::{Outcome, Request};
 use ringlog_broker_offsite::remote::administration::change;
 use ringlog_broker_offsite::remote::status::describe;
 use ringlog_protocol::Kind;
-use ringlog_protocol::messages::{RemoteReply, RemoteRequest};
+use ringlog_protocol::messages::RemoteRequest;
 
 /// This file, as `docs/wire.md` names it.
 pub const FILE: &str = file!();
@@ -15,8 +15,7 @@ pub fn handle(request: Request<'_>) -> Outcome {
     if asked == RemoteRequest::Describe {
         let allowed = request.require(())?;
         return request.park(async move |shard, session, number| {
-            let status = describe(&shard, session.caller(), allowed).await;
-            let reply = status.map(|status| RemoteReply { status, ..RemoteReply::default() });
+            let reply = describe(&shard, session.caller(), allowed).await;
             session.answer_long(Kind::RemoteReply, number, reply);
         });
     }

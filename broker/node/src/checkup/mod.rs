@@ -16,6 +16,7 @@ use ringlog_broker_base::limits::{METADATA_LATE_AFTER, checkup_every};
 use ringlog_broker_control::inside::Inside;
 use ringlog_broker_control::quorum::Quorum;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_broker_offsite::remote::registry::Remote;
 use ringlog_reactor::cold::ColdSort;
 use ringlog_reactor::{Instant, now, sleep};
 use ringlog_replication::notice::{Severity, Symptom};
@@ -43,6 +44,11 @@ pub(super) async fn run(home: Rc<Shard>) {
             // A node that is still sick is not recovering.
             symptoms.extend(waiting.filter(|wait| unreached.is_none() || wait.severity == Severity::Down));
             symptoms.extend(unreached);
+        }
+        if home.service::<Remote>().is_some_and(|remote| remote.is_replaced()) {
+            let words =
+                "another cluster was restored from its object store, so it has no backup; stop one of them";
+            symptoms.push(Cause::Replaced.symptom(words.to_owned()));
         }
         // Several cores can report the same symptom, because they share a disk.
         symptoms.sort_cold_by(|one, other| {

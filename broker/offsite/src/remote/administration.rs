@@ -1,5 +1,6 @@
 //! The requests of operators for the object store. They run on the controller's shard.
 
+use ringlog_broker_base::limits::OTHER_POINT_AWAITED;
 use ringlog_broker_base::metadata::replica_restore::ReplicaRestore;
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::controller::TopicError;
@@ -11,11 +12,11 @@ use ringlog_protocol::messages::{RemoteReply, RemoteRequest, RestorePoint};
 use ringlog_reactor::boxed;
 use ringlog_replication::levels;
 
-use super::entries::{Definition, Entry, Restore};
+use super::entries::{Definition, Entry};
+use super::messages::refused;
 use super::registry::{Remote, Work};
-use super::restores::{self, Source, listed};
-use super::stores::{self, refused};
-use super::{checking, elections, points};
+use super::source::{Source, listed};
+use super::{checking, elections, points, restores, stores};
 
 /// Executes a request. The store has all records and the keys of all users, so even a listing needs the
 /// permission to change the cluster.
@@ -54,17 +55,18 @@ pub async fn change(
             audit.changed(caller, "unset", "the object store");
         }
         RemoteRequest::ListPoints(from) => {
-            reply.points.extend(Source::open(&remote, from.as_ref()).await?.points.iter().map(listed))
+            let source = Source::open(&remote, from.as_ref()).await?;
+            reply.points.extend(source.lineage.points().map(listed));
+            reply.notes.extend(source.lineage.points().map(|point| source.cluster_of(point.name.home)));
         }
         RemoteRequest::MakePoint => {
             let link = remote.active().ok_or_else(|| {
                 refused("this cluster writes to no object store; see `ringlog remote set --help`")
             })?;
-            if Restore::of(shard)?.is_some_and(|restore| restore.topic.is_none()) {
-                return Err(refused("the cluster is being restored; see `ringlog remote status`"));
+            let outcome = Box::pin(points::make_next(&link, OTHER_POINT_AWAITED)).await;
+            if shard.decider().is_controller() {
+                remote.note(Work::Point, &outcome);
             }
-            let outcome = Box::pin(points::make(&link)).await;
-            remote.note(Work::Point, &outcome);
             let (name, flaw) = outcome.map_err(refused)?;
             reply.points.push(RestorePoint { time_ms: name.time_ms, is_exact: name.is_exact });
             reply.notes.extend((!name.is_exact).then_some(flaw));

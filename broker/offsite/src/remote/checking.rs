@@ -12,18 +12,20 @@ use ringlog_remote::check::check;
 use ringlog_remote::homes;
 
 use super::entries::{Definition, Mode};
+use super::messages::refused;
 use super::registry::Remote;
-use super::restores::Source;
-use super::stores::refused;
+use super::source::Source;
 
 /// Begins to check the newest point, unless a check is running.
 pub async fn begin(remote: &Rc<Remote>, reads: bool) -> Result<(), TopicError> {
-    let Source { objects, mut points, .. } = Source::open(remote, None).await?;
+    let Source { objects, lineage, .. } = Source::open(remote, None).await?;
     if let Some(own) = Definition::in_use(&remote.shard)?.filter(|own| own.mode == Mode::Active) {
-        homes::owner(&objects, own.home).await.map_err(refused)?;
+        homes::check_name(&objects, own.home).await.map_err(refused)?;
     }
-    let newest = points
-        .pop()
+    let newest = lineage
+        .points()
+        .next_back()
+        .cloned()
         .ok_or_else(|| refused("there is no restore point yet; `ringlog remote point` makes one"))?;
     if remote.check.borrow().as_ref().is_some_and(|check| !check.is_over) {
         return Ok(());

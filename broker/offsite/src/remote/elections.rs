@@ -7,10 +7,10 @@ use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{ChangeCluster, RemoteReply, RestorePoint};
 use ringlog_reactor::boxed;
 
+use super::messages::refused;
 use super::registry::Remote;
 use super::replica_jobs::{Job, Outcome, Progress, Step};
 use super::requests::{Reply, Request, ask};
-use super::stores::refused;
 
 /// The client asks again after so many milliseconds.
 const ASKED_EVERY_MS: u64 = 100;

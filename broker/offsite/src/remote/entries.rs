@@ -8,11 +8,15 @@ use ringlog_broker_engine::shard::entries::{self, Keys, Unreadable};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_remote::address::Address;
 use ringlog_remote::bucket::Error;
+use ringlog_remote::collector::Keep;
 use ringlog_remote::homes::Announced;
 use ringlog_remote::names::{Listed, PointName};
 use serde::{Deserialize, Serialize};
 
-/// One of the three entries.
+pub const DEFAULT_POINT_MS: u64 = 60_000;
+pub const DEFAULT_KEEP_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// One of the entries.
 pub trait Entry: entries::Entry + Serialize + Clone + PartialEq {
     const KEY: &str;
 
@@ -52,6 +56,7 @@ keys! {
     Definition => "remote.store",
     LastPoint => "remote.point",
     Restore => "remote.restore",
+    Outcome => "remote.outcome",
 }
 
 /// Makes these changes, unless the entry differs from `seen`. Only on shard 0.
@@ -88,6 +93,9 @@ pub struct Definition {
     pub keep_ms: u64,
     /// Each node's limits for uploads and for reads, in bytes per second. 0: no limit.
     pub rates: [u64; 2],
+    /// The store has moved to this address, and no check has found all objects there yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unchecked: bool,
 }
 
 /// What a cluster does with its store.
@@ -110,6 +118,15 @@ impl Definition {
     pub fn homes(&self) -> Vec<u64> {
         self.adopted.iter().copied().chain([self.home]).collect()
     }
+
+    /// A home that the store must have. A cluster that only reads may have none of its own.
+    pub fn known_home(&self) -> u64 {
+        if self.mode == Mode::Active { self.home } else { self.adopted.last().copied().unwrap_or(0) }
+    }
+
+    pub fn keep(&self) -> Keep {
+        Keep { ms: self.keep_ms as i64, points: (self.keep_ms / self.point_ms.max(1)) as usize }
+    }
 }
 
 /// The last restore points of the cluster's home.
@@ -126,6 +143,11 @@ pub struct LastPoint {
 }
 
 impl LastPoint {
+    /// Whether the last point that was begun is not written. It may have failed.
+    pub fn is_in_progress(&self) -> bool {
+        self.begun.0 > 0 && self.written_ms != Some(self.begun.1)
+    }
+
     /// [`LastPoint::begun`], for the check that no other cluster writes to the home.
     pub fn announced(shard: &Shard) -> Result<Announced, Error> {
         let last = LastPoint::shared(shard).map_err(|error| Error::Unavailable(error.to_string()))?;
@@ -146,6 +168,9 @@ pub struct Restore {
     /// The store is not the cluster's own, so all records are imported.
     pub is_foreign: bool,
     pub settings: Vec<(String, String)>,
+    /// A topic is opened although some of its old segments are missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub takes_gaps: bool,
     /// The topics, groups and users of the point are created.
     pub is_prepared: bool,
 }
@@ -160,5 +185,23 @@ impl Restore {
         let (home, number, time_ms) = self.point;
         let name = PointName { home, number, time_ms, is_exact: self.is_exact };
         Listed { name, bytes: self.point_bytes, written_ms: time_ms }
+    }
+}
+
+/// How the last restore has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outcome {
+    /// The time of its point.
+    pub point_ms: i64,
+    pub is_exact: bool,
+    /// A message about what it has brought. `None`: it was cancelled.
+    pub brought: Option<String>,
+}
+
+impl Outcome {
+    /// The changes that end a restore.
+    pub fn end(restore: &Restore, brought: Option<String>) -> Vec<(String, Option<String>)> {
+        let outcome = Outcome { point_ms: restore.point.2, is_exact: restore.is_exact, brought };
+        vec![Restore::change(None), Outcome::change(Some(&outcome))]
     }
 }

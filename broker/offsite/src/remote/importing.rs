@@ -6,6 +6,7 @@
 //! Invariant: the next leader can continue at any offset, because each step checks the end of the log. Tested
 //! by `a_restore_goes_on_whichever_nodes_and_calls_fail`.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -28,8 +29,9 @@ use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{sleep, wall_clock_ms, yield_now};
 use ringlog_remote::bucket::Error;
+use ringlog_remote::check::survey;
 use ringlog_remote::journals::JournalWalk;
-use ringlog_remote::limits::{MAX_FINDINGS, MAX_RANGE_BYTES};
+use ringlog_remote::limits::{MAX_FINDINGS, READ_AT_ONCE};
 use ringlog_remote::objects::Objects;
 use ringlog_remote::pack::{Batch, Block, read_blocks};
 use ringlog_remote::point::{LogRow, Point, Row};
@@ -52,7 +54,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         match error {
             Error::Missing(_) | Error::Damaged(..) => Failure::Lasting(error.to_string()),
-            Error::Taken(why) | Error::Unavailable(why) => Failure::Passing(why),
+            Error::Replaced | Error::Taken(_) | Error::Unavailable(_) => Failure::Passing(error.to_string()),
         }
     }
 }
@@ -71,7 +73,7 @@ struct Log<'a> {
     importer: Importer,
     row: &'a LogRow,
     /// The log takes the old segments as branches.
-    is_by_reference: bool,
+    is_by_reference: Cell<bool>,
 }
 
 /// One attempt at all the work that the shard has left.
@@ -157,7 +159,10 @@ impl<'a> Round<'a> {
             let stays_remote = log.config().is_copied && log.config().compaction.is_none() && !was_compacted;
             let is_by_reference =
                 stays_remote && old.is_records() && !self.restore.is_foreign && row.part.start < row.part.end;
-            Some((old, Log { importer: Importer::new(shard, log), row, is_by_reference }))
+            Some((
+                old,
+                Log { importer: Importer::new(shard, log), row, is_by_reference: is_by_reference.into() },
+            ))
         };
         row.logs().map(log).collect()
     }
@@ -196,15 +201,34 @@ impl<'a> Round<'a> {
         failures
     }
 
+    /// Checks that the store has the old segments that a log is about to take as branches.
+    async fn check(&self, old: PartitionId, log: &Log<'a>) -> Result<(), Failure> {
+        if !log.is_by_reference.get() || log.has_branches() {
+            return Ok(());
+        }
+        let found = survey(self.objects, old, log.row, self.restore.point.2, false).await?;
+        if let Some(fault) = found.faults.first().filter(|_| !self.restore.takes_gaps) {
+            return Err(Failure::Lasting(format!("{fault}; --partial restores the topic without it")));
+        }
+        // A branch does not say which of two histories it means.
+        log.is_by_reference.set(found.mixed.is_none());
+        Ok(())
+    }
+
     /// Brings all these logs to the ends of their rows.
     async fn records(&self, logs: &BTreeMap<PartitionId, Log<'a>>) -> Vec<(Option<PartitionId>, Failure)> {
-        // All remote parts come first, so that a follower stores them with one checkpoint.
-        logs.values().for_each(Log::take_branches);
-        let segments = iter(logs).map(async |(id, log)| {
-            log.import_segments(self.objects, *id).await.err().map(|failure| (*id, failure))
-        });
+        let checks =
+            iter(logs).map(async |(id, log)| self.check(*id, log).await.err().map(|failure| (*id, failure)));
         let mut failed: BTreeMap<_, _> =
-            segments.buffer_unordered(RESTORED_AT_ONCE).filter_map(async |one| one).collect().await;
+            checks.buffer_unordered(READ_AT_ONCE).filter_map(async |one| one).collect().await;
+        let sound = Vec::from_iter(logs.iter().filter(|(id, _)| !failed.contains_key(id)));
+        // All remote parts come first, so that a follower stores them with one checkpoint.
+        sound.iter().for_each(|(_, log)| log.take_branches());
+        let segments = iter(sound).map(async |(id, log)| {
+            log.import_segments(self.objects, *id, self.restore).await.err().map(|failure| (*id, failure))
+        });
+        let unimported: Vec<_> = segments.buffer_unordered(RESTORED_AT_ONCE).collect().await;
+        failed.extend(unimported.into_iter().flatten());
         let walked = async {
             let wanted = logs
                 .iter()
@@ -330,10 +354,14 @@ impl<'a> Round<'a> {
 }
 
 impl Log<'_> {
+    fn has_branches(&self) -> bool {
+        self.importer.log.remote_part().is_some_and(|part| part.restored_end >= self.row.part.end)
+    }
+
     fn take_branches(&self) {
         let Importer { shard, log, .. } = &self.importer;
-        if self.is_by_reference {
-            if log.remote_part().is_none_or(|part| part.restored_end < self.row.part.end) {
+        if self.is_by_reference.get() {
+            if !self.has_branches() {
                 let part = &self.row.part;
                 log.set_remote_part(Some(RemotePart {
                     restored_end: part.end,
@@ -347,28 +375,24 @@ impl Log<'_> {
     }
 
     /// Brings the log to the end of the segments of its row.
-    async fn import_segments(&self, objects: &Objects, old: PartitionId) -> Result<(), Failure> {
+    async fn import_segments(
+        &self,
+        objects: &Objects,
+        old: PartitionId,
+        restore: &Restore,
+    ) -> Result<(), Failure> {
         let Log { importer, row, .. } = self;
         let log = &self.importer.log;
-        let mut walk =
-            Walk::new(objects, old, &row.part, if self.is_by_reference { i64::MAX } else { log.log_end() });
+        let from = if self.is_by_reference.get() { i64::MAX } else { log.log_end() };
+        let mut walk = Walk::new(objects, old, &row.part, from).as_of(restore.point.2);
         while let Some(found) = walk.next().await? {
-            let name = found.segment.name.to_string();
-            let blocks = found.footer(objects).await?.blocks;
-            let wanted = Vec::from_iter(blocks.into_iter().filter(|one| {
-                one.offsets.end > found.offsets.start && one.offsets.start < found.offsets.end
-            }));
-            let range = |block: &Block| block.bytes.start / MAX_RANGE_BYTES as u64;
-            for some in wanted.chunk_by(|one, next| range(one) == range(next)) {
-                self.import(
-                    read_blocks(objects, &name, some.to_vec(), false).await?.concat(),
-                    found.offsets.end,
-                )
-                .await?;
+            for blocks in found.ranges(objects).await? {
+                let read = read_blocks(objects, &found.segment.name.to_string(), blocks, false).await?;
+                self.import(read.concat(), found.offsets.end).await?;
             }
         }
         // Without segments, the first batch of a journal may begin before the start of the log.
-        if self.is_by_reference || row.part.end == row.end {
+        if self.is_by_reference.get() || row.part.end == row.end {
             importer.fill(log.log_end(), row.part.end, &|| true).await?;
         }
         Ok(())

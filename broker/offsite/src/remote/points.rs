@@ -3,16 +3,18 @@
 //! Invariants:
 //! - The point is written last, so everything that it names is in the store.
 //! - It is exact only if the present leader of each partition and of each coordinator's log took part. A
-//!   partition that did not keeps its row of the last point.
+//!   partition that did not keeps its row of the last point. The other topics are exact in that point.
+//! - A row does not end before that of the last point, unless the log has lost those records.
 //!
-//! Tested by `a_partition_without_a_leader_keeps_its_row_and_the_point_is_not_exact`.
+//! Tested by `a_partition_without_a_leader_keeps_its_row_and_the_point_is_not_exact` and
+//! `a_paused_topic_keeps_its_backup_at_a_restart`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ringlog_broker_base::limits::SHARES_WITHIN;
-use ringlog_broker_base::metadata::remote_config::{RESTORED_FROM, is_copied, is_restorable};
+use ringlog_broker_base::limits::{POINT_ATTEMPTS, SHARES_WITHIN};
+use ringlog_broker_base::metadata::remote_config::{PAUSE, RESTORED_FROM, is_copied, is_restorable, says};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_cluster::replica::turn::Turn;
@@ -31,7 +33,7 @@ use ringlog_replication::cluster::settings::ROUTING;
 use ringlog_storage::PartitionId;
 
 use super::absences::Absences;
-use super::entries::{Entry, LastPoint, replace};
+use super::entries::{Entry, LastPoint, Restore, replace};
 use super::registry::{Link, all_topics};
 use super::requests::{Reply, Request, ask, nodes};
 
@@ -47,22 +49,82 @@ struct Gathered {
     groups: BTreeSet<u32>,
     /// The first reason why the point is not exact.
     flaw: Option<String>,
+    /// A transaction may be committed in only some logs, so no topic is exact.
+    splits_transactions: bool,
+}
+
+/// Returns the name of a point that begins after the call, and why it is not exact. A new point ends one that
+/// is in progress, so that one gets `patience` first.
+pub async fn make_next(link: &Link, patience: Duration) -> Result<(PointName, String), String> {
+    let shard = &link.shard;
+    let last = || LastPoint::of(shard).map(Option::unwrap_or_default).map_err(|error| error.to_string());
+    shard.decider().catch_up().await;
+    let known = last()?.begun.0;
+    let mut attempts = 0;
+    loop {
+        let until = now() + patience;
+        while last()?.is_in_progress() && now() < until {
+            sleep(FIRST_PAUSE).await;
+        }
+        let seen = last()?;
+        let (number, time_ms) = seen.begun;
+        if number > known && !seen.is_in_progress() {
+            return Ok((
+                PointName { home: link.home(), number, time_ms, is_exact: seen.flaw.is_empty() },
+                seen.flaw,
+            ));
+        }
+        attempts += 1;
+        match make(link).await {
+            Err(Failure::Overtaken) if attempts < POINT_ATTEMPTS => shard.decider().catch_up().await,
+            outcome => return outcome.map_err(|failure| failure.to_string()),
+        };
+    }
+}
+
+/// Why there is no new point.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    #[error("another restore point has begun meanwhile")]
+    Overtaken,
+    #[error("{0}")]
+    Failed(String),
+}
+
+fn failed(error: impl ToString) -> Failure {
+    Failure::Failed(error.to_string())
+}
+
+/// Whether the whole cluster may be being restored. A point of it would become the newest one in the store.
+pub fn may_be_half_restored(shard: &Shard) -> bool {
+    Restore::shared(shard).map_or(true, |restore| restore.is_some_and(|restore| restore.topic.is_none()))
 }
 
 /// Makes a point. Returns its name, and why it is not exact.
-pub async fn make(link: &Link) -> Result<(PointName, String), String> {
+pub async fn make(link: &Link) -> Result<(PointName, String), Failure> {
     let shard = &link.shard;
     shard.decider().catch_up().await;
-    link.check_own().await.map_err(|error| error.to_string())?;
-    let seen = LastPoint::of(shard).map_err(|error| error.to_string())?;
+    if may_be_half_restored(shard) {
+        return Err(failed("the cluster is being restored; see `ringlog remote status`"));
+    }
+    let seen = LastPoint::of(shard).map_err(failed)?;
+    link.check_own().await.map_err(failed)?;
     let mut last = seen.clone().unwrap_or_default();
     last.begun = (last.begun.0 + 1, wall_clock_ms().max(0));
+    let check_newest = |seen: Option<&LastPoint>| {
+        let is_newest = LastPoint::shared(shard).map_err(failed)?.as_deref() == seen;
+        if is_newest { Ok(()) } else { Err(Failure::Overtaken) }
+    };
     let store = async |seen: Option<&LastPoint>, next: &LastPoint| {
-        if link.is_current() {
-            replace(shard, seen, vec![LastPoint::change(Some(next))]).await.map_err(|error| error.to_string())
-        } else {
-            Err("the cluster has another store now".to_owned())
+        if !link.is_current() {
+            return Err(failed("the cluster has another store now"));
         }
+        let stored = replace(shard, seen, vec![LastPoint::change(Some(next))]).await;
+        if stored.is_err() {
+            shard.decider().catch_up().await;
+            check_newest(seen)?;
+        }
+        stored.map_err(failed)
     };
     store(seen.as_ref(), &last).await?;
     let (number, time_ms) = last.begun;
@@ -76,13 +138,23 @@ pub async fn make(link: &Link) -> Result<(PointName, String), String> {
     .is_some()
     {
         gathered.flaw = Some("the commits of transactions could not be held back".to_owned());
+        gathered.splits_transactions = true;
     }
     let times = Some(&*link.definition.borrow()).map(|own| (own.point_ms, own.keep_ms));
     let mut point = Point { times, ..metadata(shard) };
-    gather(link, &mut gathered, nodes, number).await?;
-    complete(link, &mut point, &mut gathered, &before).await?;
+    let mut completed = gather(link, &mut gathered, nodes, number).await;
+    if completed.is_ok() {
+        completed = complete(link, &mut point, &mut gathered, &before).await;
+    }
+    // A later point has ended the work of the shards for this one.
+    check_newest(Some(&last))?;
+    completed.map_err(failed)?;
     let name = PointName { home: link.home(), number, time_ms, is_exact: gathered.flaw.is_none() };
-    point.write(&link.objects, name).await.map_err(|error| error.to_string())?;
+    point
+        .topics
+        .iter_mut()
+        .for_each(|topic| topic.is_exact &= !name.is_exact && !gathered.splits_transactions);
+    point.write(&link.objects, name).await.map_err(failed)?;
     reached(if name.is_exact { "exact restore point" } else { "partial restore point" });
     let exact_ms = name.is_exact.then_some(time_ms).or(last.exact_ms);
     let written = LastPoint {
@@ -129,7 +201,7 @@ fn missing_log(shard: &Shard, topic: &str, took_part: impl Fn(PartitionId) -> bo
 fn metadata(shard: &Shard) -> Point {
     let topics = all_topics(shard).into_iter().filter(|topic| is_restorable(&topic.name)).map(|topic| {
         let Topic { id, name, partitions, config } = Arc::unwrap_or_clone(topic);
-        point::Topic { id, is_copied: is_copied(&name, &config), name, partitions, config }
+        point::Topic { id, is_copied: is_copied(&name, &config), name, partitions, config, is_exact: true }
     });
     let groups = shard.groups().borrow();
     let groups = groups
@@ -216,7 +288,9 @@ async fn complete(
     let mut rows = BTreeMap::new();
     let mut missing = Vec::new();
     let mut absences = Absences::default();
-    for topic in point.topics.iter().filter(|topic| topic.is_copied) {
+    let mut may_go_back = false;
+    for topic in point.topics.iter_mut().filter(|topic| topic.is_copied) {
+        may_go_back |= says(&topic.config, PAUSE, true);
         for id in (0..topic.partitions).map(|partition| PartitionId { topic: topic.id, partition }) {
             let row = gathered.rows.remove(&id);
             let flaw = match &row {
@@ -230,6 +304,8 @@ async fn complete(
             };
             if let Some(flaw) = flaw {
                 let flaw = absences.cause(shard, id, &topic.name, flaw).await;
+                topic.is_exact = false;
+                may_go_back = true;
                 gathered.flaw.get_or_insert_with(|| {
                     format!("partition {} of topic `{}` {flaw}", id.partition, topic.name)
                 });
@@ -245,8 +321,12 @@ async fn complete(
             .get_or_insert_with(|| format!("partition {log} of {GROUPS_TOPIC} has no leader that took part"));
     }
     let mut offsets = std::mem::take(&mut gathered.offsets);
-    if !missing.is_empty() || without_groups.is_some() {
-        let last = last_point(link).await?;
+    if may_go_back || without_groups.is_some() {
+        let last = last_point(link).await.map_err(|error| error.to_string())?;
+        for (id, row) in &mut rows {
+            last.row(*id).inspect(|last| row.keep_ends_of(last));
+            turn.step().await;
+        }
         missing.retain(|id| last.row(*id).map(|row| rows.insert(*id, row.clone())).is_none());
         let count = named(shard, GROUPS_TOPIC).map_or(1, |topic| topic.partitions);
         offsets.extend(
@@ -261,16 +341,13 @@ async fn complete(
     Ok(())
 }
 
-/// The newest point of the cluster's own home, or an empty one.
-async fn last_point(link: &Link) -> Result<Point, String> {
-    let read = async {
-        match homes::points(&link.objects, &[link.home()]).await?.last() {
-            Some(last) => Point::read(&link.objects, last).await,
-            None => Ok(Point::default()),
+/// The newest point of the cluster's own home that is not corrupt, or an empty one.
+async fn last_point(link: &Link) -> Result<Point, Error> {
+    for last in homes::points(&link.objects, &[link.home()]).await?.iter().rev() {
+        match Point::read(&link.objects, last).await {
+            Err(Error::Damaged(..)) => {}
+            read => return read,
         }
-    };
-    match read.await {
-        Err(Error::Damaged(..)) => Ok(Point::default()),
-        read => read.map_err(|error| error.to_string()),
     }
+    Ok(Point::default())
 }

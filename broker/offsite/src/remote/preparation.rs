@@ -8,9 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ringlog_broker_base::metadata::group::{Group, Logs, QueueEntry, QueueStart};
-use ringlog_broker_base::metadata::remote_config::{EARLIER_IDS, RESTORED_FROM, earlier_ids};
+use ringlog_broker_base::metadata::remote_config::{EARLIER_IDS, PAUSE, RESTORED_FROM, earlier_ids};
 use ringlog_broker_base::metadata::topic::{Alteration, NewTopic, Topic};
-use ringlog_broker_base::metadata::topic_config::{MIN_IN_SYNC, QUEUE_NAME, REPLICAS, is_of_mirror};
+use ringlog_broker_base::metadata::topic_config::{
+    MIN_IN_SYNC, QUEUE_NAME, REPLICAS, is_of_mirror, partition_config,
+};
 use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_control::topic_checks::check_alone;
@@ -21,12 +23,15 @@ use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, is_of_gateways};
 use ringlog_reactor::cold::ColdCollect;
+use ringlog_reactor::marks::mutant;
+use ringlog_remote::homes;
 use ringlog_remote::point::{self, Point};
 use ringlog_replication::cluster::settings::ROUTING;
 use ringlog_replication::cluster::spread::{LEADER_RACKS, MIN_IN_SYNC_RACKS};
 use ringlog_storage::PartitionId;
 
-use super::entries::{Entry, Restore, replace};
+use super::entries::{Entry, Outcome, Restore, replace};
+use super::messages::{contents, time};
 use super::registry::{Remote, Report, all_topics};
 use super::requests::reports;
 
@@ -34,6 +39,8 @@ use super::requests::reports;
 const AT_ONCE: usize = 500;
 /// The most ids from earlier clusters that a topic remembers.
 const MOST_EARLIER_IDS: usize = 8;
+/// The settings that a topic gets when it is created.
+const FIXED: [&str; 3] = ["ack", REPLICAS, MIN_IN_SYNC];
 
 /// The topics that are being restored, by the ids that they had at the point.
 pub fn unfinished(shard: &Shard) -> BTreeMap<u64, Arc<Topic>> {
@@ -51,6 +58,8 @@ pub fn new_topics(shard: &Shard, restore: &Restore, point: &Point) -> Vec<NewTop
         let name = restore.topic.as_ref().map_or(&old.name, |(_, name)| name).clone();
         let mut new =
             NewTopic { name, partitions: old.partitions, config: old.config.clone(), nodes: Vec::new() };
+        // The restored records are only on the disks until they are uploaded again.
+        new.config.remove(PAUSE);
         new.config.retain(|key, _| !is_of_mirror(key) && (key != QUEUE_NAME || restore.topic.is_none()));
         // After the restore of a single topic, dead letters may name offsets after the point, which other
         // records get.
@@ -78,24 +87,49 @@ pub fn fits(shard: &Shard, new: &NewTopic) -> bool {
         && shard.decider().check_placement(new).is_ok()
 }
 
+/// A message about those topics of a restore whose new names `is_there` accepts. `None`: it lacks its only
+/// topic.
+pub fn summary(
+    restore: &Restore,
+    point: &Point,
+    cluster: &str,
+    is_there: &dyn Fn(&str) -> bool,
+) -> Option<String> {
+    let is_wanted = |topic: &&point::Topic| match &restore.topic {
+        Some((old, new)) => topic.name == *old && is_there(new),
+        None => is_there(&topic.name),
+    };
+    let topics = Vec::from_iter(
+        point.topics.iter().filter(is_wanted).map(|one| (&*one.name, point.records_of(one.id))),
+    );
+    let brought = contents(&topics, restore.topic.is_none());
+    (restore.topic.is_none() || !topics.is_empty())
+        .then(|| format!("{brought}, from cluster {cluster} at {}", time(restore.point.2)))
+}
+
 /// Does what the restore needs next.
 pub async fn step(remote: &Remote, restore: &Restore) -> Result<(), String> {
     let shard = &remote.shard;
-
-    let next = if restore.is_prepared {
-        if !open_complete(shard, restore).await.map_err(|error| error.to_string())? {
-            return Ok(());
-        }
-        tracing::info!("the restore is complete");
-        None
+    if restore.is_prepared && !open_complete(shard, restore).await.map_err(|error| error.to_string())? {
+        return Ok(());
+    }
+    let objects = remote.open(&restore.address);
+    let point = Point::read(&objects, &restore.listed()).await;
+    let changes = if restore.is_prepared {
+        // An operator may have deleted topics that could not be finished. The end does not wait for the
+        // store.
+        let cluster = homes::label(&objects, restore.point.0).await;
+        let brought = match point {
+            Ok(point) => summary(restore, &point, &cluster, &|name| named(shard, name).is_some()),
+            Err(_) => Some(format!("the point of {}", time(restore.point.2))),
+        };
+        tracing::info!("the restore is complete: {}", brought.as_deref().unwrap_or("its topic was deleted"));
+        Outcome::end(restore, brought)
     } else {
-        let point = Point::read(&remote.open(&restore.address), &restore.listed()).await;
         prepare(shard, restore, &point.map_err(|error| error.to_string())?).await?;
-        Some(Restore { is_prepared: true, ..restore.clone() })
+        vec![Restore::change(Some(&Restore { is_prepared: true, ..restore.clone() }))]
     };
-    replace(shard, Some(restore), vec![Restore::change(next.as_ref())])
-        .await
-        .map_err(|error| error.to_string())
+    replace(shard, Some(restore), changes).await.map_err(|error| error.to_string())
 }
 
 async fn prepare(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), String> {
@@ -143,41 +177,59 @@ async fn prepare(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), 
 /// Creates the topics of a restore. Brokers and clients create some topics by themselves. Those are taken
 /// over while they are empty.
 async fn create_topics(shard: &Shard, restore: &Restore, point: &Point) -> Result<(), String> {
-    let (existing, new): (Vec<_>, Vec<_>) =
-        new_topics(shard, restore, point).into_iter().partition(|new| named(shard, &new.name).is_some());
-    let failed = |name: &String, error: TopicError| format!("topic `{name}` cannot be created: {error}");
+    let mut new = Vec::new();
+    for one in new_topics(shard, restore, point) {
+        match named(shard, &one.name) {
+            Some(here) if take_over(shard, restore, &here, &one).await? => {}
+            _ => new.push(one),
+        }
+    }
     for some in new.chunks(AT_ONCE).take_while(|_| restore.goes_on(shard)) {
         let results = shard.decider().create_topics(some.to_vec()).await;
-        some.iter()
-            .zip(results)
-            .try_for_each(|(new, result)| result.map(drop).map_err(|error| failed(&new.name, error)))?;
-    }
-    for new in &existing {
-        let in_use = || {
-            format!(
-                "topic `{}` was created or written to meanwhile; stop its clients, and delete it",
-                new.name
-            )
-        };
-        let here = named(shard, &new.name).ok_or_else(in_use)?;
-        if here.config.get(RESTORED_FROM) != new.config.get(RESTORED_FROM) {
-            if !may_take_over(shard, restore, &here, new.partitions).await {
-                return Err(in_use());
-            }
-            let settings =
-                new.config.iter().filter(|(key, _)| ![REPLICAS, MIN_IN_SYNC, "ack"].contains(&key.as_str()));
-            let changes = settings.map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
-            let altered = shard
-                .decider()
-                .alter_topics(&[Alteration { name: new.name.clone(), changes }])
-                .await
-                .remove(0);
-            altered.map_err(|error| failed(&new.name, error))?;
-        }
-        // A record may have come before the topic was closed.
-        is_empty(shard, &here).await.then_some(()).ok_or_else(in_use)?;
+        some.iter().zip(results).try_for_each(|(new, result)| result.map(drop).map_err(not_created(new)))?;
     }
     Ok(())
+}
+
+fn not_created(new: &NewTopic) -> impl Fn(TopicError) -> String + '_ {
+    |error| format!("topic `{}` cannot be created: {error}", new.name)
+}
+
+/// Closes an empty topic, and replaces its settings with those of the point. If it differs in one that cannot
+/// be changed, it is deleted, and the result is false.
+async fn take_over(shard: &Shard, restore: &Restore, here: &Topic, new: &NewTopic) -> Result<bool, String> {
+    let decider = shard.decider();
+    let in_use = || {
+        format!("topic `{}` was created or written to meanwhile; stop its clients, and delete it", new.name)
+    };
+    if here.config.get(RESTORED_FROM) != new.config.get(RESTORED_FROM) {
+        if !may_take_over(shard, restore, here, new.partitions).await {
+            return Err(in_use());
+        }
+        let dropped = here.config.keys().filter(|_| !mutant("restore-adds-settings"));
+        let keys = new.config.keys().chain(dropped.filter(|key| !new.config.contains_key(*key)));
+        let keys = keys.filter(|key| !FIXED.contains(&key.as_str()));
+        let changes = keys.map(|key| (key.clone(), new.config.get(key).cloned())).collect();
+        let altered = decider.alter_topics(&[Alteration { name: new.name.clone(), changes }]).await.remove(0);
+        altered.map_err(not_created(new))?;
+    }
+    // A record may have come before the topic was closed.
+    is_empty(shard, here).await.then_some(()).ok_or_else(in_use)?;
+    // A cluster gives its topics the numbers of replicas that they lack, so those count only if the point has
+    // them.
+    let differs = |key: &&str| new.config.get(*key).is_some_and(|value| here.config.get(*key) != Some(value));
+    let ack_of = |config| partition_config(config).map(|config| config.ack);
+    let stays = is_of_broker(&new.name)
+        || ack_of(&here.config) == ack_of(&new.config) && !FIXED[1..].iter().any(differs);
+    if !stays {
+        decider.delete_topics(std::slice::from_ref(&new.name)).await.remove(0).map_err(not_created(new))?;
+    }
+    Ok(stays)
+}
+
+/// Whether the broker creates a topic again as soon as it is deleted.
+fn is_of_broker(topic: &str) -> bool {
+    topic == SCHEMAS_TOPIC || is_of_gateways(topic)
 }
 
 /// Restores users, ACLs, quotas and routing. Entries that the cluster has already stay as they are.
@@ -242,11 +294,7 @@ async fn open_complete(shard: &Shard, restore: &Restore) -> Result<bool, TopicEr
 
 /// Whether a restore may write into a topic that exists.
 pub async fn may_take_over(shard: &Shard, restore: &Restore, here: &Topic, partitions: u32) -> bool {
-    // A topic of the broker cannot be deleted first, because the broker creates it again at once.
-    let is_allowed = restore
-        .topic
-        .as_ref()
-        .is_none_or(|(old, new)| old == new && (old == SCHEMAS_TOPIC || is_of_gateways(old)));
+    let is_allowed = restore.topic.as_ref().is_none_or(|(old, new)| old == new && is_of_broker(old));
     is_allowed && here.partitions == partitions && is_empty(shard, here).await
 }
 

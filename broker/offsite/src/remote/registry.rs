@@ -12,7 +12,7 @@ use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::owners::{led, logs_on, not_created};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::RemoteCheck;
-use ringlog_reactor::marks::reached;
+use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, Notify, now, random_u64};
 use ringlog_remote::address::Address;
 use ringlog_remote::bucket::Error;
@@ -32,7 +32,27 @@ pub struct Remote {
     pub(super) imported: RefCell<Imported>,
     /// The last check that this node was asked for. Only on shard 0.
     pub(super) check: RefCell<Option<RemoteCheck>>,
+    /// The store that this node was asked to take over. Only on shard 0.
+    pub(super) watch: RefCell<Option<Watch>>,
     errors: RefCell<BTreeMap<Work, String>>,
+}
+
+/// A store in which another cluster may still write.
+pub(super) struct Watch {
+    pub address: Address,
+    /// The names that change if it does.
+    pub names: Vec<String>,
+    /// When the store has been silent for long enough.
+    pub until: Instant,
+    pub asked_at: Instant,
+}
+
+/// The signs of the clusters that this one has replaced, and since when they have been the same.
+pub(super) struct Signs {
+    pub names: Vec<String>,
+    pub since: Instant,
+    /// An earlier listing had other signs. Those of the first listing may be old.
+    pub have_changed: bool,
 }
 
 /// A kind of work that can fail for a while.
@@ -43,6 +63,8 @@ pub(super) enum Work {
     Read,
     Point,
     Collection,
+    Others,
+    Move,
     Preparation,
     Import,
     Recovery,
@@ -58,6 +80,10 @@ pub(super) struct Link {
     leaderships: RefCell<BTreeMap<PartitionId, Rc<Leadership>>>,
     /// When the store was last found to belong to this cluster.
     checked_at: Cell<Option<Instant>>,
+    /// Another cluster has taken the store over.
+    pub is_replaced: Cell<bool>,
+    /// `None`: the signs were not listed yet.
+    pub signs: RefCell<Option<Signs>>,
     /// The number of points that have noted the ends of logs, and have not read the records yet.
     pub journals_in_progress: Cell<u32>,
     pub journal_written: Notify,
@@ -149,6 +175,7 @@ impl Remote {
             link: Default::default(),
             imported: Default::default(),
             check: Default::default(),
+            watch: Default::default(),
             errors: Default::default(),
         })
     }
@@ -159,6 +186,11 @@ impl Remote {
             .borrow()
             .clone()
             .filter(|link| link.definition.borrow().mode == Mode::Active && link.is_current())
+    }
+
+    /// Whether another cluster has taken this one's store over. Only shard 0 looks for that regularly.
+    pub fn is_replaced(&self) -> bool {
+        self.active().is_some_and(|link| link.is_replaced.get())
     }
 
     /// Opens any store, with the keys of this node.
@@ -183,6 +215,8 @@ impl Remote {
             Work::Recovery => {
                 "this cluster was recovered from one node, and lacks records that the store has"
             }
+            Work::Others => "another cluster uses the store",
+            Work::Move => "the store has moved, and is not complete",
             Work::Preparation | Work::Import => "the restore does not go on",
         };
         let message = format!("{what}: {}", error.to_string());
@@ -196,6 +230,11 @@ impl Remote {
     /// Forgets the error of some work that this shard does not do now.
     pub(super) fn forget(&self, work: Work) {
         self.errors.borrow_mut().remove(&work);
+    }
+
+    /// Forgets the errors of all other work.
+    pub(super) fn forget_all_but(&self, kept: &[Work]) {
+        self.errors.borrow_mut().retain(|work, _| kept.contains(work));
     }
 
     pub(super) fn report(&self) -> Report {
@@ -251,6 +290,8 @@ impl Link {
             reader,
             leaderships: Default::default(),
             checked_at: Default::default(),
+            is_replaced: Default::default(),
+            signs: Default::default(),
             journals_in_progress: Default::default(),
             journal_written: Default::default(),
             topics: Default::default(),
@@ -282,6 +323,9 @@ impl Link {
         let announced = || LastPoint::announced(&self.shard);
         let checked = homes::check_own(&self.objects, self.home(), announced).await;
         self.checked_at.set(checked.is_ok().then(now));
+        if !matches!(checked, Err(Error::Unavailable(_))) {
+            self.is_replaced.set(checked == Err(Error::Replaced));
+        }
         checked
     }
 
@@ -304,32 +348,37 @@ impl Link {
             return false;
         }
         let definition = self.definition.borrow();
-        let epoch = self
+        let unclean_epoch = self
             .shard
             .replicas()
             .and_then(|all| Some(all.cluster().partitions.get(&cluster_id(log.id()))?.unclean_epoch));
-        let own = Branch {
+        let first = Branch {
             home: definition.home,
             topic: log.id().topic,
-            epoch: epoch.unwrap_or(0),
+            epoch: 0,
             copied_ms: 0,
             base: log.disk_start(),
         };
+        // Restore points may name the folder of an earlier copy of this log, so each beginning has a new one.
+        let own = || if mutant("copy-into-old-folder") { first } else { first.renewed(log.leader_epoch()) };
         let last = log.remote_part().map(|part| part.last_branch());
-        match last.filter(|last| last.home == own.home || definition.adopted.contains(&last.home)) {
+        match last.filter(|last| last.home == first.home || definition.adopted.contains(&last.home)) {
             _ if definition.mode != Mode::Active => return last.is_some(),
-            Some(last) if (last.home, last.topic) == (own.home, own.topic) && last.epoch >= own.epoch => {
+            Some(last)
+                if (last.home, last.topic) == (first.home, first.topic)
+                    && Some(last.epoch) >= unclean_epoch =>
+            {
                 return true;
             }
             Some(_) => {
                 reached("branch in the object store");
                 let mut has_room = false;
-                log.change_remote_part(|part| has_room = part.fork(own));
+                log.change_remote_part(|part| has_room = part.fork(own()));
                 if !has_room {
                     return false;
                 }
             }
-            None => log.set_remote_part(Some(RemotePart::new(own))),
+            None => log.set_remote_part(Some(RemotePart::new(own()))),
         }
         self.announce(log);
         true

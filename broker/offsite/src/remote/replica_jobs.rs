@@ -17,9 +17,9 @@ use ringlog_storage::{Partition, PartitionId};
 use serde::{Deserialize, Serialize};
 
 use super::filling::{common_end, fill};
+use super::messages::time;
 use super::registry::{Link, Remote};
 use super::stored_log::{self, StoredLog};
-use super::times::time;
 
 /// How often the work is tried while the replica does not grow.
 const TRIES: u32 = 3;

@@ -74,7 +74,7 @@ async fn handle(remote: Rc<Remote>, request: Request) -> Reply {
         Request::Report => return Reply::Report(remote.report()),
         Request::Count(topic) => return Reply::Report(remote.count(*topic)),
         Request::Find(address, home) => {
-            let found = homes::owner(&remote.open(address), *home).await;
+            let found = homes::find(&remote.open(address), *home).await;
             return found.map_or_else(|error| failed(&error.to_string()), |_| Reply::Done);
         }
         Request::Replica(job) => {

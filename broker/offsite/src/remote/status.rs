@@ -11,17 +11,19 @@ use ringlog_broker_engine::ops::access::{Allowed, may};
 use ringlog_broker_engine::ops::health::without_hidden_topics;
 use ringlog_broker_engine::ops::permissions::to;
 use ringlog_broker_engine::shard::state::Shard;
-use ringlog_protocol::messages::{RemoteSpec, RemoteStatus, RemoteTopic, RestoreProgress, StoreAddress};
+use ringlog_protocol::messages::{
+    RemoteReply, RemoteSpec, RemoteStatus, RemoteTopic, RestorePoint, RestoreProgress, StoreAddress,
+};
 use ringlog_reactor::boxed;
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_remote::address::Address;
 
-use super::entries::{Definition, Entry, LastPoint, Mode, Restore};
+use super::entries::{Definition, Entry, LastPoint, Mode, Outcome, Restore};
 use super::preparation::{left_of, unfinished};
 use super::registry::{Report, TopicReport, all_topics};
 use super::requests::reports;
 
-/// Describes the store. It runs on the controller's shard.
+/// Describes the store, and how the last restore has ended. It runs on the controller's shard.
 ///
 /// # Errors
 /// If an entry of the store cannot be read.
@@ -30,8 +32,18 @@ pub async fn describe(
     shard: &Shard,
     caller: &Caller,
     _: Allowed<to::DescribeCluster>,
-) -> Result<RemoteStatus, TopicError> {
+) -> Result<RemoteReply, TopicError> {
     shard.decider().catch_up().await;
+    let mut reply = RemoteReply { status: status(shard, caller).await?, ..RemoteReply::default() };
+    if let Some(Outcome { point_ms, is_exact, brought }) = Outcome::of(shard)? {
+        let may_see = |topic: &str| may::<to::DescribeTopic>(shard, caller, topic);
+        reply.points.push(RestorePoint { time_ms: point_ms, is_exact });
+        reply.notes.extend(brought.map(|message| without_hidden_topics(&message, may_see)));
+    }
+    Ok(reply)
+}
+
+async fn status(shard: &Shard, caller: &Caller) -> Result<RemoteStatus, TopicError> {
     let definition = Definition::in_use(shard)?;
     let restore = Restore::of(shard)?;
     if definition.is_none() && restore.is_none() {

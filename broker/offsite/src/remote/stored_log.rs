@@ -5,7 +5,6 @@ use std::ops::Range;
 use ringlog_remote::bucket::Error;
 use ringlog_remote::homes;
 use ringlog_remote::journals::JournalWalk;
-use ringlog_remote::limits::MAX_RANGE_BYTES;
 use ringlog_remote::names::PointName;
 use ringlog_remote::objects::Objects;
 use ringlog_remote::pack::{Batch, Block, read_blocks};
@@ -36,7 +35,7 @@ pub async fn find(link: &Link, id: PartitionId, before_epoch: i32) -> Result<Vec
     let points = homes::points(&link.objects, &all).await?;
     if points.is_empty() {
         // A directory that is not mounted looks empty.
-        homes::owner(&link.objects, all[0]).await?;
+        homes::find(&link.objects, all[0]).await?;
     }
     let mut damage = None;
     for listed in points.iter().rev().take(SEARCHED_POINTS) {
@@ -139,10 +138,7 @@ impl Batches<'_> {
     /// Goes to the next segment, or after the last one to the next journal.
     async fn open_next(&mut self) -> Result<(), Error> {
         if let Some(found) = self.segments.next().await? {
-            let blocks = found.footer(self.objects).await?.blocks;
-            let range = |block: &Block| block.bytes.start / MAX_RANGE_BYTES as u64;
-            self.reads =
-                blocks.chunk_by(|one, next| range(one) == range(next)).map(<[Block]>::to_vec).collect();
+            self.reads = found.ranges(self.objects).await?;
             self.name = found.segment.name.to_string();
             self.end = found.offsets.end;
             return Ok(());

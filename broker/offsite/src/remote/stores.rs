@@ -1,46 +1,37 @@
 //! Sets, changes and unsets the object store of a cluster.
 //!
 //! Invariants:
-//! - An address has one cluster that writes. Another one takes it over only on an operator's request, after
-//!   the points of the first have stopped.
+//! - An address has one cluster that writes. Another one takes it over only on an operator's request: see
+//!   `takeover.rs`.
 //! - A cluster keeps its store while the store has records that no disk has.
 //!
 //! Tested by `a_store_that_cannot_work_is_refused_with_its_cause`.
 
-use std::collections::BTreeSet;
-
-use ringlog_broker_base::metadata::remote_config::{check_limits, is_copied, is_restorable};
+use ringlog_broker_base::metadata::remote_config::{PAUSE, check_limits, is_copied, is_restorable, says};
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::partition_config;
 use ringlog_broker_control::controller::TopicError;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{RemoteReply, RemoteSpec, StoreAddress};
-use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::units::period;
 use ringlog_reactor::wall_clock_ms;
 use ringlog_remote::address::Address;
 use ringlog_remote::bucket::Error;
 use ringlog_remote::homes;
+use ringlog_remote::lineage::{Home, Lineage};
 use ringlog_remote::objects::Objects;
-use ringlog_remote::point::Point;
 
-use super::entries::{Definition, Entry, LastPoint, Mode, Restore, replace};
+use super::entries::{
+    DEFAULT_KEEP_MS, DEFAULT_POINT_MS, Definition, Entry, LastPoint, Mode, Restore, replace,
+};
+use super::messages::{about, failed, refused};
 use super::registry::{Remote, all_topics};
 use super::requests::{Reply, Request, ask, nodes, reports};
+use super::takeover::wait_for_silence;
 
-const DEFAULT_POINT_MS: u64 = 60_000;
-const DEFAULT_KEEP_MS: u64 = 24 * 60 * 60 * 1000;
 const LEAST_POINT_MS: u64 = 1_000;
 /// The most restore points that are kept. The limit exists because the collector reads each of them.
 const MOST_KEPT_POINTS: u64 = 50_000;
-/// The time that a point may take, for the check whether a cluster has stopped.
-const POINT_TAKES_MS: i64 = 5_000;
-/// The most topics that a note names.
-const NAMED_TOPICS: usize = 10;
-
-pub fn refused(why: impl ToString) -> TopicError {
-    TopicError::Config(why.to_string())
-}
 
 /// Checks an address of a request.
 pub fn address_of(
@@ -54,11 +45,6 @@ pub fn address_of(
     } else {
         Ok(address)
     }
-}
-
-/// The error of a request for which the store has failed.
-pub fn failed(objects: &Objects) -> impl Fn(Error) -> TopicError + '_ {
-    |error| refused(format!("{}: {error}", objects.address()))
 }
 
 /// A definition with the default settings, for a store that is only read.
@@ -75,37 +61,27 @@ pub fn read_only(shard: &Shard, address: Address, adopted: Vec<u64>) -> Definiti
         point_ms: DEFAULT_POINT_MS,
         keep_ms: DEFAULT_KEEP_MS,
         rates: [0; 2],
+        is_unchecked: false,
     }
 }
 
-/// Checks whether the newest point of these homes is so recent that its cluster may still run. If so, returns
-/// the time of that point, and the milliseconds during which no newer point must appear.
-pub async fn wait_for_silence(objects: &Objects, all: &[u64]) -> Result<Option<(i64, u64)>, Error> {
-    let points = homes::points(objects, all).await?;
-    let Some(newest) = points.last() else { return Ok(None) };
-    // The interval comes from the point itself. The gaps between points do not show it, because operators
-    // make extra points.
-    let every_ms = match Point::read(objects, newest).await {
-        Err(error @ Error::Unavailable(_)) => return Err(error),
-        read => read.ok().and_then(|point| point.times).map_or(DEFAULT_POINT_MS, |(every_ms, _)| every_ms),
-    };
-    let every_ms = i64::from(u32::try_from(every_ms).unwrap_or(u32::MAX));
-    let left_ms =
-        (newest.written_ms + every_ms + POINT_TAKES_MS - wall_clock_ms()).min(every_ms + POINT_TAKES_MS);
-    Ok((left_ms > 0).then_some((newest.name.time_ms, left_ms as u64)))
-}
-
-/// Gives the cluster a new home that all its nodes find, and ends the homes that it adopts.
+/// Gives the cluster a new home that all its nodes find, and ends the others.
 pub async fn move_in(
     shard: &Shard,
     objects: &Objects,
+    lineage: &Lineage,
     mut definition: Definition,
 ) -> Result<Definition, TopicError> {
+    definition.adopted = lineage.ids();
     homes::try_out(objects).await.map_err(failed(objects))?;
-    let home = homes::create(objects, &shard.node().cluster).await.map_err(failed(objects))?;
+    let home =
+        homes::create(objects, &shard.node().cluster, &definition.adopted).await.map_err(failed(objects))?;
     check_nodes(shard, objects.address(), home).await?;
-    for earlier in &definition.adopted {
-        homes::end(objects, *earlier, home).await.map_err(failed(objects))?;
+    // A home that has a successor keeps it, because that gives the order of the homes.
+    for earlier in
+        lineage.0.iter().filter(|earlier| earlier.successor.and_then(|id| lineage.home(id)).is_none())
+    {
+        homes::end(objects, earlier.id, home).await.map_err(failed(objects))?;
     }
     (definition.home, definition.mode, definition.since_ms) = (home, Mode::Active, wall_clock_ms());
     definition.cluster.clone_from(&shard.node().cluster);
@@ -139,13 +115,13 @@ pub async fn set(remote: &Remote, spec: RemoteSpec) -> Result<RemoteReply, Topic
     let objects = remote.open(&address);
     let before = known.cloned().unwrap_or_else(|| read_only(shard, address.clone(), Vec::new()));
     let mut next = with_settings(Definition { address, ..before }, &spec)?;
+    let has_moved = known.is_some_and(|known| !known.address.is_same_place(&next.address));
+    next.is_unchecked |= has_moved;
     let mut changes = Vec::new();
     // Other settings can be changed during an outage.
     if spec.address.is_some() && !is_own(shard, &objects, known).await? {
-        next.adopted = homes::all(&objects).await.map_err(failed(&objects))?;
-        let strangers =
-            of_others(shard, seen.as_ref(), &objects, &next.adopted).await.map_err(failed(&objects))?;
-        if known.is_none() && strangers {
+        let lineage = Lineage::read(&objects).await.map_err(failed(&objects))?;
+        if known.is_none() && has_stranger(shard, seen.as_ref(), &lineage) {
             return Err(refused(format!(
                 "another cluster uses {0}; choose another prefix, or bring that cluster back with `ringlog restore --from {0}`",
                 next.address.url
@@ -153,27 +129,30 @@ pub async fn set(remote: &Remote, spec: RemoteSpec) -> Result<RemoteReply, Topic
         }
         if known.is_some()
             && !spec.is_urgent
-            && let Some(waits) = wait_for_silence(&objects, &next.adopted).await.map_err(failed(&objects))?
+            && let Some(waits) = wait_for_silence(remote, &objects, &lineage).await?
         {
             return Ok(RemoteReply { waits: Some(waits), ..RemoteReply::default() });
         }
-        next = move_in(shard, &objects, next).await?;
+        next = move_in(shard, &objects, &lineage, next).await?;
         changes.push(LastPoint::change(None));
     }
     changes.push(Definition::change(Some(&next)));
     replace(shard, seen.as_ref(), changes).await?;
-    let notes = match known {
-        None => notes(shard),
-        Some(known)
-            if known.address.url != next.address.url || known.address.endpoint != next.address.endpoint =>
-        {
-            vec![format!(
-                "the new address lacks what was uploaded after your copy; copy those objects from {} now, and run `ringlog remote check`",
-                known.address
-            )]
-        }
-        Some(_) => Vec::new(),
-    };
+    let mut notes = if known.is_none() { notes(shard) } else { Vec::new() };
+    notes.extend(known.filter(|_| has_moved).map(|known| {
+        format!(
+            "the new address lacks what was uploaded after your copy; copy those objects from {} now. `ringlog remote status` has a problem while some are missing",
+            known.address
+        )
+    }));
+    if known.is_none_or(|known| known.home != next.home) {
+        let topics = all_topics(shard);
+        let paused = topics.iter().filter(|topic| says(&topic.config, PAUSE, true)).map(|topic| &topic.name);
+        notes.extend(about(
+            paused,
+            "while their uploads are paused, new restore points lack the newest records of",
+        ));
+    }
     Ok(RemoteReply { notes, ..RemoteReply::default() })
 }
 
@@ -200,17 +179,17 @@ fn with_settings(mut next: Definition, spec: &RemoteSpec) -> Result<Definition, 
 /// Whether the cluster can continue in its home at this address, which may be a copy of the store.
 async fn is_own(shard: &Shard, objects: &Objects, known: Option<&Definition>) -> Result<bool, TopicError> {
     let Some(known) = known else { return Ok(false) };
-    let needed =
-        if known.mode == Mode::Active { known.home } else { known.adopted.first().copied().unwrap_or(0) };
-    if let Err(error) = homes::owner(objects, needed).await {
-        let advice = format!("the cluster uses {}; `ringlog remote unset` gives that up", known.address);
-        return Err(refused(format!("{error}; {advice}")));
+    let advice = format!("the cluster uses {}; `ringlog remote unset` gives that up", known.address);
+    let found = homes::find(objects, known.known_home()).await;
+    let is_named = found.map_err(|error| refused(format!("{error}; {advice}")))?;
+    if !is_named && known.mode == Mode::Active {
+        homes::put_name(objects, known.home, &known.cluster).await.map_err(failed(objects))?;
     }
     if known.mode != Mode::Active || known.cluster != shard.node().cluster {
         return Ok(false);
     }
     match homes::check_own(objects, known.home, || LastPoint::announced(shard)).await {
-        Err(Error::Taken(_)) => Ok(false),
+        Err(Error::Taken(_) | Error::Replaced) => Ok(false),
         checked => {
             checked.map_err(failed(objects))?;
             homes::try_out(objects).await.map_err(failed(objects))?;
@@ -220,28 +199,12 @@ async fn is_own(shard: &Shard, objects: &Objects, known: Option<&Definition>) ->
 }
 
 /// Whether one of these homes is from another cluster, and this one has not taken it over.
-async fn of_others(
-    shard: &Shard,
-    stored: Option<&Definition>,
-    objects: &Objects,
-    all: &[u64],
-) -> Result<bool, Error> {
+fn has_stranger(shard: &Shard, stored: Option<&Definition>, lineage: &Lineage) -> bool {
     let adopted =
         stored.filter(|earlier| earlier.home != 0).map(|earlier| earlier.homes()).unwrap_or_default();
-    for home in all.iter().filter(|home| !adopted.contains(home)) {
-        if homes::owner(objects, *home).await? != shard.node().cluster {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-/// A sentence about some topics, if there are any.
-pub fn about<'a>(names: impl Iterator<Item = &'a String>, message: &str) -> Option<String> {
-    let names = Vec::from_iter(names.map(String::as_str).collect_cold::<BTreeSet<_>>());
-    let (named, more) = names.split_at(names.len().min(NAMED_TOPICS));
-    let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
-    (!names.is_empty()).then(|| format!("{message}: {}{more}", named.join(", ")))
+    let is_own =
+        |home: &Home| adopted.contains(&home.id) || home.cluster.as_ref() == Some(&shard.node().cluster);
+    lineage.0.iter().any(|home| !is_own(home) && (home.cluster.is_some() || !home.points.is_empty()))
 }
 
 /// Notes about the topics whose settings take effect with the store.

@@ -53,9 +53,7 @@ impl Remote {
         if known.is_none() {
             tasks.clear();
             store.set_remote(None, false);
-            [Work::Upload, Work::Retention, Work::Read, Work::Point, Work::Collection, Work::Recovery]
-                .into_iter()
-                .for_each(|work| self.forget(work));
+            self.forget_all_but(&[Work::Preparation, Work::Import]);
         }
         let Some(definition) = definition else { return };
         if definition.mode == Mode::Off {

@@ -22,7 +22,7 @@ use ringlog_broker_cluster::replica::turn::Turn;
 use ringlog_broker_control::inside::Inside;
 use ringlog_protocol::batch::BatchHeader;
 use ringlog_reactor::marks::{reached, shortened};
-use ringlog_reactor::{Notify, now, sleep, wall_clock_ms, yield_now};
+use ringlog_reactor::{Notify, now, sleep, yield_now};
 use ringlog_remote::bucket::Error;
 use ringlog_remote::limits::{BLOCK_BYTES, MAX_PACK_BYTES};
 use ringlog_remote::names::{Folder, SegmentName};
@@ -246,7 +246,7 @@ async fn upload(
     let uploaded = segments::upload(&link.objects, Folder::of(branch, log.id()), packer, aborted).await?;
     if link.objects.address().directory().is_some() {
         // If the directory is not mounted, the segment has gone to the local disk. This check finds that.
-        homes::owner(&link.objects, link.home()).await?;
+        homes::check_name(&link.objects, link.home()).await?;
     }
     Ok(Some(uploaded))
 }
@@ -284,8 +284,7 @@ async fn next_segment(link: &Link, one: &Leadership) -> Result<(), Error> {
 async fn compacted_copy(link: &Link, one: &Leadership) -> Result<(), Error> {
     let log = &one.log;
     let known = log.remote_part().expect("it has a job").clone();
-    let copied_ms = wall_clock_ms().max(known.last_branch().copied_ms + 1);
-    let branch = Branch { epoch: one.epoch, copied_ms, base: known.start, ..known.last_branch() };
+    let branch = Branch { base: known.start, ..known.last_branch().renewed(one.epoch) };
     let mut copy = RemotePart::new(branch);
     while copy.end < known.end {
         let Some(uploaded) = upload(link, one, branch, copy.end..known.end).await? else { return Ok(()) };

@@ -53,10 +53,6 @@ impl Site {
         (old, late)
     }
 
-    async fn problems(&self) -> String {
-        self.admin.remote_status().await.map(|status| status.problems.join("\n")).unwrap_or_default()
-    }
-
     /// Flips a bit in the third record of a topic with one replica.
     async fn corrupt(&self, machines: &Machines, topic: &str) {
         let node = self.leader(topic).await;

@@ -1,10 +1,11 @@
-//! Clusters with a simulated object store: the invariants T1 to T7 of `docs/testing.md`.
+//! Clusters with a simulated object store: the invariants T1 to T8 of `docs/testing.md`.
 
 mod losses;
 mod random;
 mod refusals;
 mod restores;
 mod settings;
+mod steps;
 mod tiering;
 
 use ringlog_client::{
@@ -89,6 +90,11 @@ impl Site {
 
     async fn ask(&self, request: RemoteRequest) -> Result<RemoteReply, String> {
         self.admin.remote(request).await.map_err(|error| error.to_string())
+    }
+
+    async fn refuses(&self, request: RemoteRequest, words: &str) {
+        let refusal = self.ask(request.clone()).await.expect_err(words);
+        assert!(refusal.contains(words), "{request:?}: {refusal}");
     }
 
     async fn create(&self, name: &str, partitions: u32, settings: &[(&str, &str)]) {
@@ -198,6 +204,10 @@ impl Site {
         }
         assert_eq!(found.failure, "");
         found.faults
+    }
+
+    async fn problems(&self) -> String {
+        self.admin.remote_status().await.map(|status| status.problems.join("\n")).unwrap_or_default()
     }
 
     async fn leader(&self, topic: &str) -> u32 {

@@ -9,13 +9,6 @@ fn set(url: &str) -> RemoteRequest {
     })
 }
 
-impl Site {
-    async fn refuses(&self, request: RemoteRequest, words: &str) {
-        let refusal = self.ask(request.clone()).await.expect_err(words);
-        assert!(refusal.contains(words), "{request:?}: {refusal}");
-    }
-}
-
 #[test]
 fn a_store_that_cannot_work_is_refused_with_its_cause() {
     run(1, &[], async |machines| {
@@ -171,17 +164,16 @@ fn a_topic_of_one_point_is_found_and_an_old_exact_point_is_taken_only_on_demand(
             sleep(PAUSE).await;
         }
         site.restore(RestoreSpec { topic: Some("short".into()), ..RestoreSpec::default() }).await;
+        site.create("others", 1, &[]).await;
         machines.kill(site.leader("alone").await);
-        let mut partial = 0;
-        while partial < 6 {
-            partial += site.ask(RemoteRequest::MakePoint).await.is_ok() as u32;
-            sleep(SECOND).await;
-        }
-        let spec = RestoreSpec {
-            topic: Some("short".into()),
-            new_name: Some("again".into()),
-            ..RestoreSpec::default()
-        };
-        site.refuses(RemoteRequest::Restore(spec), "--partial the newest").await;
+        site.write("others", 0..3).await;
+        let is_partial =
+            async || site.ask(RemoteRequest::MakePoint).await.is_ok_and(|made| !made.points[0].is_exact);
+        eventually("a partial point", is_partial).await;
+        machines.start_alone(LATER);
+        drop(connect(LATER).await);
+        let drill = RestoreSpec { from: address(), is_drill: true, ..RestoreSpec::default() };
+        let refusal = client_at(LATER).await.admin().remote(RemoteRequest::Restore(drill)).await.unwrap_err();
+        assert!(refusal.to_string().contains("--partial` has 3 topics with 3 records"), "{refusal}");
     });
 }

@@ -3,7 +3,7 @@
 use ringlog_client::access::{Entity, Name, Rate};
 use ringlog_reactor::wall_clock_ms;
 use ringlog_remote::address::Address;
-use ringlog_remote::homes;
+use ringlog_remote::lineage::Lineage;
 use ringlog_remote::objects::Objects;
 use ringlog_remote::point::Point;
 
@@ -92,8 +92,8 @@ fn a_lost_cluster_is_restored_with_its_offsets_groups_users_and_jobs() {
 async fn points() -> Vec<(i64, bool, Point)> {
     let objects = Objects::open(&Address::new("sim://archive", "", "").unwrap(), "".into());
     let mut all = Vec::new();
-    for listed in homes::points(&objects, &homes::all(&objects).await.unwrap()).await.unwrap() {
-        all.push((listed.name.time_ms, listed.name.is_exact, Point::read(&objects, &listed).await.unwrap()));
+    for listed in Lineage::read(&objects).await.unwrap().points() {
+        all.push((listed.name.time_ms, listed.name.is_exact, Point::read(&objects, listed).await.unwrap()));
     }
     all
 }
@@ -214,7 +214,7 @@ fn a_partition_without_a_leader_keeps_its_row_and_the_point_is_not_exact() {
         // This also brings back a topic whose only replica is lost.
         site.admin.delete_topic("orders").await.unwrap();
         for (topic, name, takes_partial, count) in
-            [("orders", "orders", true, 5), ("others", "exact", false, 0), ("others", "partial", true, 3)]
+            [("orders", "orders", true, 5), ("others", "exact", false, 3), ("others", "partial", true, 3)]
         {
             let settings = vec![("replication.factor".to_owned(), "2".to_owned())];
             let (topic, new_name) = (Some(topic.into()), Some(name.into()));
