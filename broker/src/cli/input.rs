@@ -118,7 +118,7 @@ mod tests {
         fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
             if self.0.is_empty() {
                 loop {
-                    std::thread::park();
+                    thread::park();
                 }
             }
             self.0.read(out)

@@ -81,6 +81,11 @@ enum Command {
     Man(manual::ManArgs),
 }
 
+/// The definition of all subcommands, for tests that must know each.
+pub fn command() -> clap::Command {
+    Cli::command()
+}
+
 /// Parses the command line and runs the subcommand.
 pub fn main() -> ExitCode {
     let words = ringlog_flags::after_subcommand(env::args_os());
