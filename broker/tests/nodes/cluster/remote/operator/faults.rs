@@ -1,5 +1,7 @@
 //! What happens between the operator's steps.
 
+use ringlog_broker_base::metadata::replica_restore::ReplicaRestore;
+
 use super::*;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -31,6 +33,37 @@ impl Operator<'_> {
         sleep(below(8) as u32 * SECOND).await;
         self.stops[at] = start_node(self.machines, self.nodes[at], self.nodes.len() == 1);
         self.reconnect().await;
+    }
+
+    /// A node loses its disk directly after a point. Partitions that had their only replica there go on from
+    /// the end of the store.
+    pub async fn lose_disk_and_elect(&mut self) {
+        if self.nodes.len() == 1 || self.topics.values().any(|topic| !topic.is_copied || topic.is_paused) {
+            return;
+        }
+        self.make_point().await;
+        let at = below(self.nodes.len());
+        let node = self.nodes[at];
+        self.machines.kill(node);
+        self.machines.lose_disk(node);
+        self.stops[at] = start_node(self.machines, node, false);
+        sleep(10 * SECOND).await;
+        for topic in self.topics.keys() {
+            let cluster = patiently("the cluster", async || self.site.admin.cluster(Some(topic)).await).await;
+            for partition in cluster.partitions.iter().filter(|one| one.leader == 0).map(|one| one.partition)
+            {
+                let fill =
+                    ReplicaRestore { topic: topic.clone(), partition, node, copies: true }.to_request();
+                while self.site.ask(fill.clone()).await.unwrap().waits.is_some() {
+                    sleep(PAUSE).await;
+                }
+                self.machines
+                    .change(&ChangeCluster::ElectUnclean { topic: topic.clone(), partition, node })
+                    .await;
+            }
+        }
+        self.reconnect().await;
+        self.check().await;
     }
 
     pub async fn outage(&mut self) {

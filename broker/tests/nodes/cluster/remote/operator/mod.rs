@@ -120,7 +120,8 @@ impl Site {
                 committed: group.get(&(topic.to_owned(), partition)).copied(),
             });
         }
-        let mut consumer = self.client.consumer(topic).from(Position::Begin).build().await.unwrap();
+        let mut consumer =
+            self.client.consumer(topic).from(Position::Begin).read_committed().build().await.unwrap();
         while !all.iter().all(Found::is_read) {
             let next = timeout(60 * SECOND, consumer.next()).await;
             let record = match next {

@@ -19,7 +19,7 @@ pub struct Topic {
 
 #[derive(Clone, Debug, Default)]
 pub struct Log {
-    /// The number of the record at each offset.
+    /// The number of the record at each offset; 0 for an aborted record or a marker.
     pub numbers: Vec<u32>,
     /// The loss of the records before this offset was accepted.
     pub start: usize,
@@ -76,7 +76,9 @@ impl Topic {
                     "{name} has another record at offset {offset}"
                 );
             }
-            for (offset, number) in log.numbers.iter().enumerate().skip(log.start) {
+            for (offset, number) in
+                log.numbers.iter().enumerate().skip(log.start).filter(|(_, number)| **number > 0)
+            {
                 let is_replaced =
                     || log.numbers[offset + 1..].iter().any(|later| key_of(*later) == key_of(*number));
                 let is_there = found.records.binary_search(&(offset as i64, *number)).is_ok();

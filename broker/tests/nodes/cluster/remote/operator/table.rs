@@ -28,6 +28,8 @@ macro_rules! steps {
 
 steps! {
     10 write "produce";
+    2 transact "";
+    2 retain_for_queue "retention.queues, retention.bytes, retention.consumed";
     2 commit "group reset-offsets";
     4 create "topic create, segment.bytes, min.cleanable.dirty.ratio";
     3 delete "topic delete";
@@ -51,6 +53,7 @@ steps! {
     3 replace_cluster "serve, ack, retention.ms";
     2 restart "";
     2 restart_one "";
+    3 lose_disk_and_elect "cluster elect, replication.factor";
     1 outage "";
     3 jump_of_clock "";
     3 wait "consume";
@@ -67,10 +70,10 @@ const HARMLESS: &str = "demo, top, health, doctor, check, completions, man, topi
     message.timestamp.after.max.ms, message.timestamp.before.max.ms, message.timestamp.type";
 
 /// Those that can, and that other tests cover alone. This list may only shrink.
-const NOT_DRAWN: &str = "apply, cluster empty, cluster balance, cluster replace, cluster remove, cluster elect,
+const NOT_DRAWN: &str = "apply, cluster empty, cluster balance, cluster replace, cluster remove,
     cluster recover, mirror create, mirror alter, mirror pause, mirror resume, mirror promote, group alter,
     group delete, queue discard, delete.retention.ms, max.compaction.lag.ms, min.compaction.lag.ms, segment.ms,
-    min.insync.racks, min.insync.replicas, replication.factor, retention.bytes, retention.consumed, retention.queues";
+    min.insync.racks, min.insync.replicas";
 
 pub fn draw() -> &'static Step {
     let mut left = below(STEPS.iter().map(|step| step.weight).sum());

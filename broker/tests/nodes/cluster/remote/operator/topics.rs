@@ -20,8 +20,9 @@ impl Operator<'_> {
         ];
         let kind = kinds[below(kinds.len())];
         let small = [("segment.bytes", "16384"), ("min.cleanable.dirty.ratio", "0.01")];
+        let replicas: &[_] = if below(3) == 0 { &[("replication.factor", "1")] } else { &[] };
         let logs = vec![Log::default(); 1 + below(2)];
-        self.site.create(name, logs.len() as u32, &[kind, &small].concat()).await;
+        self.site.create(name, logs.len() as u32, &[kind, &small, replicas].concat()).await;
         let is_compacted = kind.contains(&("cleanup.policy", "compact"));
         let topic = Topic {
             life: self.next_number(),
@@ -50,6 +51,41 @@ impl Operator<'_> {
             assert_eq!(acked.offset, logs[partition].numbers.len() as i64, "the next offset of {name}");
             logs[partition].numbers.push(number);
         }
+    }
+
+    /// Commits or aborts a transaction that is long enough to be in several segments.
+    pub async fn transact(&mut self) {
+        let Some(name) = self.any_topic() else { return };
+        let commits = below(2) == 0;
+        let mut transaction =
+            patiently("an id", async || self.site.client.transaction("one").build().await).await;
+        for _ in 0..2 * PER_SEGMENT {
+            let number = self.next_number();
+            let record = record(number).key(key_of(number).to_string()).partition(0);
+            transaction.send(&name, record).await.unwrap().await.unwrap();
+            self.topic(&name).logs[0].numbers.push(if commits { number } else { 0 });
+        }
+        sleep(below(3) as u32 * SECOND).await;
+        if commits {
+            transaction.commit().await.unwrap()
+        } else {
+            transaction.abort().await.unwrap()
+        }
+        sleep(SECOND).await;
+        // A reader knows that it is at the end when it has the last record.
+        let last = self.next_number();
+        let producer = self.site.client.producer(&name).build().await.unwrap();
+        producer.send(record(last).key(key_of(last).to_string()).partition(0)).await.unwrap().await.unwrap();
+        self.topic(&name).logs[0].numbers.extend([0, last]);
+    }
+
+    /// Retention would remove all records, on the disks and in the store, but a queue has not done them.
+    pub async fn retain_for_queue(&mut self) {
+        let Some(name) = self.any_topic() else { return };
+        patiently("a queue", async || self.site.admin.create_queue("workers", &name, Position::Begin).await)
+            .await;
+        let limits = [("retention.ms", "1000"), ("retention.bytes", "20000"), ("retention.consumed", "true")];
+        let _ = self.site.alter(&name, &[("retention.queues", "workers"), limits[below(3)]]).await;
     }
 
     fn topic(&mut self, name: &str) -> &mut Topic {
