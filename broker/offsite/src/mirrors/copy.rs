@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringlog_broker_base::limits::{
-    FEED_BYTES, MAX_FILLED_OFFSETS, MIRROR_FETCH_WAIT, MIRROR_RETRY_AFTER, SOURCE_QUIET_FOR, SOURCE_SHORT_FOR,
+    MAX_FILLED_OFFSETS, MIRROR_FETCH_WAIT, MIRROR_RETRY_AFTER, SOURCE_QUIET_FOR, SOURCE_SHORT_FOR,
 };
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_engine::ops::import::{ImportError, Importer};
@@ -23,9 +23,9 @@ use ringlog_kafka::Uuid;
 use ringlog_protocol::batch::{BatchError, BatchHeader, split_batches};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, now};
-use ringlog_storage::ReadError;
 
 use super::progress::PartitionProgress;
+use super::tail::Tail;
 
 /// What an operator can do about a copy that has stopped.
 const ADVICE: &str = "to copy it again, delete the topic here; to give it up, first leave it out with `ringlog mirror alter --topics`";
@@ -71,25 +71,6 @@ struct State {
     retry_at: Option<Instant>,
     error: String,
     is_stopped: bool,
-}
-
-#[derive(Clone, Copy)]
-struct Tail {
-    end: i64,
-    /// The last batch, if it has records.
-    last: Option<BatchHeader>,
-    /// While the log begins at 0: the offset up to which it has no record. Its start may move up to there.
-    lead_in: Option<i64>,
-    /// The end of the first batch after `lead_in`, if an earlier leader has copied it. The source may begin
-    /// inside of that batch.
-    first_end: i64,
-}
-
-impl Tail {
-    /// Whether no record was copied yet, so that the copy may begin wherever the source does.
-    fn is_blank(&self) -> bool {
-        self.lead_in == Some(self.end)
-    }
 }
 
 impl Copy {
@@ -154,7 +135,10 @@ impl Copy {
         let known = self.state.borrow().tail.filter(|tail| tail.end == self.importer.log.log_end());
         let tail = match known {
             Some(tail) => tail,
-            None => self.read_tail().await.inspect_err(|error| self.pause(&error.to_string())).ok()?,
+            None => Tail::read(&self.importer.log)
+                .await
+                .inspect_err(|error| self.pause(&error.to_string()))
+                .ok()?,
         };
         let mut state = self.state.borrow_mut();
         state.tail = Some(tail);
@@ -165,30 +149,6 @@ impl Copy {
             _ if tail.is_blank() => tail.end.max(state.source.map_or(0, |(start, _)| start)),
             _ => tail.end,
         })
-    }
-
-    async fn read_tail(&self) -> Result<Tail, ReadError> {
-        let log = &self.importer.log;
-        let start = log.start_offset();
-        let end = log.log_end();
-        let headers = async |from, bytes| {
-            let read = if from >= start && from < end {
-                log.read_for_replica(from, bytes).await?.batches
-            } else {
-                Vec::new()
-            };
-            Ok::<_, ReadError>(Vec::from_iter(read.iter().filter_map(|batch| BatchHeader::parse(batch).ok())))
-        };
-        let mut lead_in = 0;
-        while let empty @ [_, ..] = &Vec::from_iter(
-            headers(lead_in, FEED_BYTES).await?.into_iter().take_while(|one| one.record_count == 0),
-        )[..]
-        {
-            lead_in = empty[empty.len() - 1].next_offset();
-        }
-        let last = headers(end - 1, 1).await?.pop().filter(|last| last.record_count > 0);
-        let first_end = headers(lead_in, 1).await?.first().map_or(0, BatchHeader::next_offset);
-        Ok(Tail { end, last, lead_in: (start == 0).then_some(lead_in), first_end })
     }
 
     /// Handles the reply that the source lacks the offset `from`, and has this range.

@@ -26,5 +26,6 @@ mod schedule;
 mod schedule_fetcher;
 mod source;
 mod supervisor;
+mod tail;
 mod tasks;
 mod topics;

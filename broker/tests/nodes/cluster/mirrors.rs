@@ -26,7 +26,7 @@ impl Machines {
     }
 }
 
-fn spec() -> MirrorSpec {
+pub(super) fn spec() -> MirrorSpec {
     let from = vec![kafka_address(SOURCE).to_string()];
     MirrorSpec { from, topics: "ord.*".into(), groups: ".*".into(), ..MirrorSpec::default() }
 }
@@ -59,16 +59,28 @@ impl Sides {
     /// Starts both sides. The source has the topic `orders`.
     pub async fn start(machines: &Machines, partitions: u32) -> Sides {
         machines.start_all();
-        machines.restart_source().await;
         machines.create("first", 1, "2").await;
         machines.raise_level().await;
+        Sides::beside(machines, partitions).await
+    }
+
+    /// Starts the source, beside a cluster that runs.
+    pub async fn beside(machines: &Machines, partitions: u32) -> Sides {
+        machines.restart_source().await;
         let (source, copy) = (client_at(SOURCE).await, machines.client().await);
         source.admin().create_topic("orders").partitions(partitions).send().await.unwrap();
         Sides { source, admin: copy.admin(), copy }
     }
 
     pub async fn create(&self) {
-        self.change(MirrorAction::Create(spec())).await;
+        self.create_with(&[]).await;
+    }
+
+    /// Creates the mirror with these values of `--set`.
+    pub async fn create_with(&self, settings: &[(&str, &str)]) {
+        let settings =
+            Vec::from_iter(settings.iter().map(|(key, value)| (key.to_string(), value.to_string())));
+        self.change(MirrorAction::Create(MirrorSpec { settings, ..spec() })).await;
     }
 
     pub async fn change(&self, action: MirrorAction) {

@@ -1,6 +1,7 @@
 //! Clusters with a simulated object store: the invariants T1 to T8 of `docs/testing.md`.
 
 mod losses;
+mod mirrors;
 mod operator;
 mod random;
 mod refusals;
