@@ -79,6 +79,11 @@ impl Mirror {
         (mirror_key(&next.name), Some(serde_json::to_string(&next).expect("it has only texts and numbers")))
     }
 
+    /// Whether an operator has given this setting with `--set`.
+    pub fn sets(&self, key: &str) -> bool {
+        self.spec.settings.iter().any(|(named, _)| named == key)
+    }
+
     /// Whether the mirror writes to this topic.
     pub fn has(&self, topic: &Topic) -> bool {
         topic.config.get(MIRROR_NAME) == Some(&self.name)

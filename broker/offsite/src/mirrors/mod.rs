@@ -28,4 +28,5 @@ mod source;
 mod supervisor;
 mod tail;
 mod tasks;
+mod topic_settings;
 mod topics;

@@ -25,6 +25,7 @@ pub struct Mirrors {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Part {
     Topics,
+    Settings,
     Acls,
     Groups,
 }

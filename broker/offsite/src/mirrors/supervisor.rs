@@ -40,7 +40,9 @@ pub async fn supervise(run: Rc<Run>) {
         }
         let step = match stage {
             _ if !decider.is_controller() || !run.is_in_settings() => {
-                [Part::Topics, Part::Acls].into_iter().for_each(|part| run.note(part, Vec::new()));
+                [Part::Topics, Part::Settings, Part::Acls]
+                    .into_iter()
+                    .for_each(|part| run.note(part, Vec::new()));
                 Err(String::new())
             }
             MirrorStage::Ending => end(&run).await,
@@ -64,6 +66,7 @@ async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
     let plan = Plan::of(&run.shard, &run.mirror, source).await;
     let plan =
         plan.inspect_err(|why| run.note(Part::Topics, vec![format!("the source cannot be read: {why}")]))?;
+    run.note(Part::Settings, plan.unfollowed.clone());
     let was_complete = plan.is_empty();
     let mut problems = if run.is_in_settings() { plan.carry_out(&run.shard).await } else { Vec::new() };
     run.note(Part::Topics, problems.clone());

@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{
-    FOLLOWED, MIRROR_NAME, MIRROR_SOURCE, REPLICAS, RETENTION_QUEUES, describe_settings,
+    FOLLOWED, MIRROR_NAME, MIRROR_SOURCE, REPLICAS, RETENTION_QUEUES, SettingChange,
 };
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::backlogs::ends;
 use ringlog_broker_engine::ops::owners::{has_schedule, named, place};
+use ringlog_broker_engine::ops::topic_settings::{Asker, check_new};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_kafka::Uuid;
 use ringlog_kafka::messages::DescribeConfigsRequest;
@@ -26,13 +27,12 @@ use ringlog_storage::PartitionId;
 use super::definition::{Mirror, pattern};
 use super::link::{Link, check};
 use super::source::Source;
+use super::topic_settings::{Settings, changes, hold_policy, refusal};
 
 /// Kafka's number for the settings of a topic.
 const OF_TOPIC: i8 = 2;
 /// The most topics in one request.
 const AT_ONCE: usize = 500;
-
-type Settings = BTreeMap<String, String>;
 
 /// What differs between the source and this cluster.
 #[derive(Default)]
@@ -44,6 +44,8 @@ pub struct Plan {
     grow: Vec<Growth>,
     /// Messages about the topics that cannot be mirrored, and why.
     pub obstacles: Vec<String>,
+    /// Messages about the settings that copies may not have. Their records are copied all the same.
+    pub unfollowed: Vec<String>,
 }
 
 /// Whether the source has another topic with the name of a copy now.
@@ -113,9 +115,9 @@ impl Plan {
         keep_copied_queues(&mut wanted, mirror)?;
         wanted.extend(mirror.spec.settings.iter().cloned());
         let Some(here) = named(shard, &name) else {
-            let config: BTreeMap<_, _> =
-                differing(&Settings::new(), wanted, mirror).chain(marks).collect_cold();
-            self.create.push(NewTopic { name, partitions, config, nodes: Vec::new() });
+            let set = changes(&Settings::new(), &wanted, mirror).into_iter();
+            let config = set.filter_map(|(key, value)| Some((key, value?))).chain(marks).collect_cold();
+            self.create.push(checked(shard, NewTopic { name, partitions, config, nodes: Vec::new() })?);
             return Ok(());
         };
         if is_recreated(&here, topic.topic_id) && mirror.has(&here) {
@@ -124,19 +126,37 @@ impl Plan {
             return Ok(());
         }
         wanted.retain(|key, _| ![REPLICAS, "ack"].contains(&key.as_str()));
-        let mut changes = Vec::from_iter(differing(&here.config, wanted, mirror));
-        if !mirror.has(&here) {
+        let changes = if mirror.has(&here) {
+            self.allowed_changes(shard, mirror, &here, wanted).await
+        } else {
+            // The object store has no record of an unused topic, so it is checked like a new one.
             check_unused(shard, &here, partitions).await?;
-            changes.extend(marks);
-        }
+            wanted.extend(marks);
+            let new = NewTopic { name: name.clone(), partitions, config: wanted, nodes: Vec::new() };
+            changes(&here.config, &checked(shard, new)?.config, mirror)
+        };
         if !changes.is_empty() {
-            let changes = changes.into_iter().map(|(key, value)| (key, Some(value))).collect();
             self.alter.push(Alteration { name: name.clone(), changes });
         }
         if here.partitions < partitions {
             self.grow.push(Growth { name, partitions, nodes: Vec::new() });
         }
         Ok(())
+    }
+
+    /// The changes of a copy's settings that the rules of the object store allow. Notes the others.
+    async fn allowed_changes(
+        &mut self,
+        shard: &Shard,
+        mirror: &Mirror,
+        here: &Topic,
+        mut wanted: Settings,
+    ) -> Vec<SettingChange> {
+        self.unfollowed.extend(hold_policy(shard, here, &mut wanted, mirror).await);
+        let changes = changes(&here.config, &wanted, mirror);
+        let Some(why) = refusal(shard, here, &changes).await else { return changes };
+        self.unfollowed.push(format!("topic `{}` keeps its settings: {why}", here.name));
+        Vec::new()
     }
 
     /// Whether the topics already match those of the source.
@@ -189,22 +209,12 @@ fn keep_copied_queues(wanted: &mut Settings, mirror: &Mirror) -> Result<(), Stri
     Ok(())
 }
 
-fn name_of(topic: &MetadataResponseTopic) -> &str {
-    topic.name.as_ref().map_or("", |name| name.as_str())
+fn checked(shard: &Shard, new: NewTopic) -> Result<NewTopic, String> {
+    check_new(shard, Asker::Mirror, &new).map(|()| new).map_err(|error| error.to_string())
 }
 
-/// The wanted settings that differ from `present`. A setting that an operator has named is set even if it
-/// equals the default.
-fn differing(
-    present: &Settings,
-    wanted: Settings,
-    mirror: &Mirror,
-) -> impl Iterator<Item = (String, String)> {
-    let described = describe_settings(present);
-    wanted.into_iter().filter(move |(key, value)| {
-        let is_named = mirror.spec.settings.iter().any(|(named, _)| named == key);
-        !described.iter().any(|one| (one.key, &one.value) == (key, value) && (one.is_set || !is_named))
-    })
+fn name_of(topic: &MetadataResponseTopic) -> &str {
+    topic.name.as_ref().map_or("", |name| name.as_str())
 }
 
 /// Checks that the mirror can take over an existing topic: the topic must never have had a record.

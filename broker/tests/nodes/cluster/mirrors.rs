@@ -55,6 +55,11 @@ pub(super) async fn write(client: &Client, values: Range<u32>) {
     }
 }
 
+pub(super) async fn alter(client: &Client, settings: &[(&str, &str)]) {
+    let changes = settings.iter().map(|(key, value)| (key.to_string(), Some(value.to_string())));
+    client.admin().alter_topic("orders", changes).await.unwrap();
+}
+
 impl Sides {
     /// Starts both sides. The source has the topic `orders`.
     pub async fn start(machines: &Machines, partitions: u32) -> Sides {
@@ -120,6 +125,14 @@ impl Sides {
         let trouble =
             self.admin.mirrors().await.unwrap().remove(0).topics.remove(0).partitions.remove(0).trouble;
         assert!(trouble.contains(words), "{trouble}");
+    }
+
+    /// Waits for a problem of the mirror that has these words.
+    pub async fn has_problem(&self, words: &str) {
+        let has_it = |mirror: &MirrorState| mirror.problems.iter().any(|problem| problem.contains(words));
+        let found =
+            timeout(Duration::from_secs(30), self.wait_for(|mirror| mirror.is_some_and(has_it))).await;
+        assert!(found.is_ok(), "{:?}", self.admin.mirrors().await);
     }
 
     /// Returns the number of committed records.
