@@ -420,6 +420,8 @@ pub const MIRROR_FETCH_WAIT: Duration = Duration::from_millis(500);
 pub const MIRROR_FETCH_BYTES: (usize, usize) = (8 << 20, 2 << 20);
 /// A mirror asks for this many groups without a wait between them.
 pub const MIRRORED_GROUPS_AT_ONCE: usize = 100;
+/// A mirror stores an unchanged offset again after this time, so that it does not expire here.
+pub const COPIED_OFFSET_RENEWED_AFTER_MS: i64 = 60 * 60 * 1000;
 /// The longest reply of a source.
 pub const MAX_SOURCE_REPLY_BYTES: usize = 128 << 20;
 /// How long a source has to accept a connection and its authentication, and to answer a request.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use ringlog_broker_base::limits::MAX_METADATA_BYTES;
+use ringlog_broker_base::limits::{COPIED_OFFSET_RENEWED_AFTER_MS, MAX_METADATA_BYTES};
 use ringlog_broker_base::security::caller::Caller;
 use ringlog_broker_control::inside::ByBroker;
 use ringlog_kafka::group_log::Committed;
@@ -121,6 +121,7 @@ pub async fn store_copied(
             match group.offsets.get(place).filter(|known| known.topic == new.topic) {
                 Some(known) if known.leader_epoch == COPIED => {
                     (known.offset, &known.metadata) != (new.offset, &new.metadata)
+                        || new.committed_ms - known.committed_ms >= COPIED_OFFSET_RENEWED_AFTER_MS
                 }
                 Some(known) => known.offset < new.offset && renewed.contains(place),
                 None => true,

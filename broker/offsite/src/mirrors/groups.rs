@@ -74,7 +74,6 @@ impl Found {
 /// Copies the offsets in rounds, for as long as this revision of the mirror runs.
 pub async fn follow(run: Rc<Run>) {
     let mut source = Source::new(&run.shard, &run.mirror);
-    let mut stored = ByGroup::new();
     let mut before = None;
     for round in (1..).take_while(|_| run.is_current()) {
         create_logs(&run.shard, GROUPS_TOPIC).await;
@@ -85,7 +84,7 @@ pub async fn follow(run: Rc<Run>) {
         let logs: BTreeSet<_> = all.filter(|id| !is_elsewhere(&run.shard, *id)).collect_cold();
         let (found, mut problems) = read(&run, &mut source, &logs).await;
         let groups_before = before.as_ref().map(|before: &Found| &before.groups);
-        problems.extend(store(&run, &found.groups, groups_before, &mut stored).await);
+        problems.extend(store(&run, &found.groups, groups_before).await);
         problems.extend(queues::store(&run, &found.queues).await);
         let unsettled =
             problems.first().cloned().or_else(|| found.unsettled(before.as_ref())).unwrap_or_default();
@@ -204,14 +203,12 @@ async fn read_at(
     outcome
 }
 
-/// Stores the offsets that have changed since the last round. Returns the errors.
-async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mut ByGroup) -> Vec<String> {
-    stored.retain(|name, _| found.contains_key(name));
-    let changed = Vec::from_iter(found.iter().filter(|(name, offsets)| stored.get(*name) != Some(offsets)));
-    let ids: BTreeSet<_> = changed.iter().flat_map(|(_, offsets)| offsets.keys().copied()).collect_cold();
+/// Stores the offsets that the groups lack here: they may also have been deleted. Returns the errors.
+async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>) -> Vec<String> {
+    let ids: BTreeSet<_> = found.values().flat_map(|offsets| offsets.keys().copied()).collect_cold();
     let ends = ends(ByBroker, &run.shard, ids.into_iter()).await;
     let mut problems = Vec::new();
-    for (name, offsets) in changed.into_iter().take_while(|_| run.is_current()) {
+    for (name, offsets) in found.iter().take_while(|_| run.is_current()) {
         let within_copy = |(id, (offset, metadata)): (&PartitionId, &(i64, String))| {
             let end = *ends.get(id)?;
             Some((*id, (end.min(*offset), metadata.clone())))
@@ -222,7 +219,7 @@ async fn store(run: &Run, found: &ByGroup, before: Option<&ByGroup>, stored: &mu
             before.and_then(|all| all.get(name)?.get(id)).is_some_and(|old| *old != offsets[id])
         };
         match store_one(run, name, &new, is_renewed).await {
-            Ok(()) if is_complete => drop(stored.insert(name.clone(), new)),
+            Ok(()) if is_complete => {}
             Ok(()) => problems.push(format!("group `{name}`: a partition has no leader here")),
             // The group's consumers have moved to this cluster.
             Err(ErrorKind::GroupInUse) => {}

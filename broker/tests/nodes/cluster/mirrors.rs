@@ -404,3 +404,17 @@ fn a_mirror_that_cannot_work_is_refused_with_its_cause() {
         assert!(back.unwrap_err().to_string().contains("a mirror of this cluster"));
     });
 }
+
+#[test]
+fn the_offset_of_a_quiet_group_is_copied_again_after_it_was_deleted_here() {
+    run(1, &[], async |machines| {
+        let sides = Sides::start(machines, 1).await;
+        write(&sides.source, 0..9).await;
+        sides.set_offset(4).await;
+        sides.create().await;
+        sleep(Duration::from_secs(12)).await;
+        sides.admin.delete_group("billing").await.unwrap();
+        sleep(Duration::from_secs(12)).await;
+        assert_eq!(sides.offset().await, Some(4));
+    });
+}
