@@ -131,7 +131,10 @@ pub async fn change(
         }
         (MirrorAction::Pause, Some(known)) => ("pause", at(MirrorStage::Paused, known)),
         (MirrorAction::Resume, Some(known)) => ("resume", at(MirrorStage::Running, known)),
-        (MirrorAction::Promote, Some(known)) => ("promote", at(MirrorStage::Promoting, known)),
+        (MirrorAction::Promote, Some(known)) => {
+            check_has_topics(shard, known).await?;
+            ("promote", at(MirrorStage::Promoting, known))
+        }
         (MirrorAction::PromoteNow, Some(known)) => ("promote", at(MirrorStage::Ending, known)),
     };
     decider.catch_up().await;
@@ -160,15 +163,35 @@ async fn tried(shard: &Shard, mirror: Mirror, is_new: bool) -> Result<Mirror, To
     if shard.replicas().is_none() {
         check_alone(&mirror.spec.settings.iter().cloned().collect_cold::<BTreeMap<_, _>>())?;
     }
-    let mut source = Source::new(shard, &mirror);
-    let planned =
-        timeout(2 * SOURCE_WITHIN.0 + SOURCE_WITHIN.0 / 2, Plan::of(shard, &mirror, &mut source)).await;
-    let planned = planned.unwrap_or_else(|_| Err("it does not answer".to_owned()));
-    let plan = planned.map_err(|why| TopicError::Config(format!("the source cannot be mirrored: {why}")))?;
+    let plan = planned(shard, &mirror).await?;
     plan.check_placement(shard).map_err(TopicError::Config)?;
     match &plan.obstacles[..] {
         [only] if is_new => Err(TopicError::Config(only.clone())),
         [first, more @ ..] if is_new => Err(TopicError::Config(format!("{first} (and {} more)", more.len()))),
         _ => Ok(Mirror { cluster: plan.cluster, ..mirror }),
     }
+}
+
+/// Compares the topics of the source with those here, in less time than a client waits.
+async fn planned(shard: &Shard, mirror: &Mirror) -> Result<Plan, TopicError> {
+    let mut source = Source::new(shard, mirror);
+    let planned =
+        timeout(2 * SOURCE_WITHIN.0 + SOURCE_WITHIN.0 / 2, Plan::of(shard, mirror, &mut source)).await;
+    let planned = planned.unwrap_or_else(|_| Err("it does not answer".to_owned()));
+    planned.map_err(|why| TopicError::Config(format!("the source cannot be mirrored: {why}")))
+}
+
+/// Refuses the promotion of a mirror that has no topic and gets none: its success would mean that the
+/// applications can move.
+async fn check_has_topics(shard: &Shard, mirror: &Mirror) -> Result<(), TopicError> {
+    let has_topics = || shard.topics().borrow().iter().any(|topic| mirror.has(topic));
+    // A new mirror may create its topics during the plan.
+    if has_topics() || !planned(shard, mirror).await?.is_empty() || has_topics() {
+        return Ok(());
+    }
+    let Mirror { name, spec, .. } = mirror;
+    Err(TopicError::Config(format!(
+        "mirror `{name}` has copied no topic for `{}`; `ringlog mirror status` says why, and `ringlog mirror promote {name} --now` removes the mirror",
+        spec.topics
+    )))
 }

@@ -418,3 +418,20 @@ fn the_offset_of_a_quiet_group_is_copied_again_after_it_was_deleted_here() {
         assert_eq!(sides.offset().await, Some(4));
     });
 }
+
+#[test]
+fn a_mirror_of_no_topic_is_not_promoted_and_a_new_one_with_a_topic_is() {
+    run(1, &[], async |machines| {
+        let sides = Sides::start(machines, 1).await;
+        sides.change(MirrorAction::Create(MirrorSpec { topics: "order".into(), ..spec() })).await;
+        let refused = sides.admin.change_mirror(NAME, MirrorAction::Promote).await.unwrap_err().to_string();
+        assert!(refused.contains("has copied no topic for `order`"), "{refused}");
+        sides.change(MirrorAction::PromoteNow).await;
+        sides.ended().await;
+        write(&sides.source, 0..3).await;
+        sides.create().await;
+        sides.change(MirrorAction::Promote).await;
+        sides.ended().await;
+        assert_eq!(sides.assert_same().await, 3);
+    });
+}
