@@ -20,6 +20,7 @@ use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::{boxed, timeout};
 use ringlog_replication::levels;
 
+use super::beginnings;
 use super::definition::{Mirror, check};
 use super::progress::PartitionProgress;
 use super::reports::Reports;
@@ -129,7 +130,10 @@ pub async fn change(
         (MirrorAction::Alter(spec), Some(known)) => {
             ("alter", tried(shard, Mirror { spec, ..known.clone() }, false).await?)
         }
-        (MirrorAction::Pause, Some(known)) => ("pause", at(MirrorStage::Paused, known)),
+        (MirrorAction::Pause, Some(known)) => {
+            beginnings::record(shard, known).await;
+            ("pause", at(MirrorStage::Paused, known))
+        }
         (MirrorAction::Resume, Some(known)) => ("resume", at(MirrorStage::Running, known)),
         (MirrorAction::Promote, Some(known)) => {
             check_has_topics(shard, known).await?;
@@ -142,7 +146,9 @@ pub async fn change(
         return refused(format!("mirror `{name}` was changed meanwhile; see `ringlog mirror status`"));
     }
     let from = next.spec.from.join(",");
-    decider.change_entries(vec![next.stored()]).await?;
+    // A node of an earlier release may have ended a mirror of this name, and left that entry.
+    let left = before.is_none().then(|| (beginnings::key(name), None));
+    decider.change_entries(left.into_iter().chain([next.stored()]).collect()).await?;
     shard.security().audit.changed(caller, verb, format_args!("the mirror {name} of {from}"));
     Ok(())
 }
@@ -184,7 +190,7 @@ async fn planned(shard: &Shard, mirror: &Mirror) -> Result<Plan, TopicError> {
 /// Refuses the promotion of a mirror that has no topic and gets none: its success would mean that the
 /// applications can move.
 async fn check_has_topics(shard: &Shard, mirror: &Mirror) -> Result<(), TopicError> {
-    let has_topics = || shard.topics().borrow().iter().any(|topic| mirror.has(topic));
+    let has_topics = || !mirror.topics(shard).is_empty();
     // A new mirror may create its topics during the plan.
     if has_topics() || !planned(shard, mirror).await?.is_empty() || has_topics() {
         return Ok(());

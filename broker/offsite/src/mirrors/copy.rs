@@ -3,7 +3,7 @@
 //! Invariants:
 //! - After each change of a leader, on either side, nothing is appended until the source has sent the last
 //!   copied batch again, or has removed it.
-//! - Offsets are only skipped if the source has them and has no records for them, or before the first record.
+//! - Offsets are only skipped if the source has them and has no records for them, or when the copy begins.
 //!   A schedule log also skips those that the source has removed.
 //!
 //! Tested by `a_mirror_stops_when_its_source_differs_and_deletes_nothing` and
@@ -24,6 +24,7 @@ use ringlog_protocol::batch::{BatchError, BatchHeader, split_batches};
 use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, now};
 
+use super::beginnings::begun_ms;
 use super::progress::PartitionProgress;
 use super::tail::Tail;
 
@@ -61,6 +62,8 @@ struct State {
     /// The end of the log here. `None` until the log was read.
     tail: Option<Tail>,
     is_compared: bool,
+    /// The offset of the first fetch that the source has answered.
+    first_fetched: Option<i64>,
     /// The start and the high watermark of the source, when it last answered.
     source: Option<(i64, i64)>,
     /// When the copy last had all that the source had.
@@ -125,6 +128,16 @@ impl Copy {
         }
     }
 
+    /// Whether the copy may go on at the start of the source, if that is after its own end.
+    fn may_skip(&self, state: &State, tail: &Tail) -> bool {
+        let id = self.importer.log.id();
+        let has_begun = || {
+            state.first_fetched.is_some()
+                || begun_ms(&self.importer.shard, &self.topic, id.partition).is_some()
+        };
+        tail.is_blank() && !(id.is_records() && has_begun())
+    }
+
     /// The offset of the next fetch. `None`: no fetch is due now.
     pub async fn wanted(&self) -> Option<i64> {
         if self.state.borrow().retry_at.is_some_and(|at| now() < at) {
@@ -146,7 +159,7 @@ impl Copy {
             state.is_compared && known.is_some() || tail.last.is_none() || mutant("mirror-skips-compare");
         Some(match tail.last {
             Some(last) if !state.is_compared => last.base_offset,
-            _ if tail.is_blank() => tail.end.max(state.source.map_or(0, |(start, _)| start)),
+            _ if self.may_skip(&state, &tail) => tail.end.max(state.source.map_or(0, |(start, _)| start)),
             _ => tail.end,
         })
     }
@@ -155,9 +168,10 @@ impl Copy {
     pub fn out_of_range(&self, from: i64, (start, end): (i64, i64)) {
         let Some(tail) = self.state.borrow().tail else { return };
         self.state.borrow_mut().source = Some((start, end));
+        let may_skip = self.may_skip(&self.state.borrow(), &tail);
         match tail.end {
             _ if from > end => self.stop_because_short(tail.end, end),
-            copied if copied < start && !tail.is_blank() => {
+            copied if copied < start && !may_skip => {
                 self.stop(&format!(
                     "the source has removed the offsets {copied} to {} before they were copied",
                     start - 1
@@ -279,7 +293,7 @@ impl Copy {
         &self,
         copied: i64,
         is_unchanged: bool,
-        &Fetched { asked_at, range: (_, end), .. }: &Fetched,
+        &Fetched { from, asked_at, range: (_, end), .. }: &Fetched,
     ) {
         let mut state = self.state.borrow_mut();
         if state.is_stopped {
@@ -287,6 +301,7 @@ impl Copy {
         }
         let is_complete = state.is_compared && copied == end;
         state.error.clear();
+        state.first_fetched.get_or_insert(from);
         state.complete_at = if is_complete { Some(now()) } else { state.complete_at };
         state.quiet =
             (is_complete && is_unchanged).then(|| (state.quiet.map_or(now(), |(first, _)| first), asked_at));
@@ -331,6 +346,7 @@ impl Copy {
             error: state.error.clone(),
             is_quiet: is_quiet && lag < 2 * MIRROR_RETRY_AFTER && self.due_start().is_none(),
             is_committed: self.importer.is_committed(),
+            has_begun: state.first_fetched.is_some_and(|first| log.high_watermark() >= first),
             has_open_transaction: !log.open_transactions().is_empty(),
             lacks_scheduled: false,
         }

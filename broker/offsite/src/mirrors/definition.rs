@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use regex::Regex;
 use ringlog_broker_base::config::NodeAddress;
@@ -77,6 +78,16 @@ impl Mirror {
     pub fn stored(self) -> (String, Option<String>) {
         let next = Mirror { revision: self.revision + 1, ..self };
         (mirror_key(&next.name), Some(serde_json::to_string(&next).expect("it has only texts and numbers")))
+    }
+
+    /// Whether the settings still have this revision.
+    pub fn is_in_settings(&self, shard: &Shard) -> bool {
+        Mirror::named(shard, &self.name).is_ok_and(|stored| stored.as_deref() == Some(self))
+    }
+
+    /// All topics of the mirror.
+    pub fn topics(&self, shard: &Shard) -> Vec<Arc<Topic>> {
+        shard.topics().borrow().iter().filter(|topic| self.has(topic)).cloned().collect()
     }
 
     /// Whether an operator has given this setting with `--set`.

@@ -12,6 +12,7 @@
 
 mod acls;
 pub mod administration;
+mod beginnings;
 mod copy;
 mod definition;
 mod fetcher;

@@ -33,6 +33,8 @@ pub struct PartitionProgress {
     /// The copy is complete, and the source has had no new record for a while.
     pub is_quiet: bool,
     pub is_committed: bool,
+    /// The source has answered a fetch, and the offsets before its start are committed here.
+    pub has_begun: bool,
     pub has_open_transaction: bool,
     /// The partition's scheduled records are not known to be like those of the source, or have just changed
     /// there.

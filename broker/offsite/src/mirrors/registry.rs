@@ -81,8 +81,7 @@ impl Run {
 
     /// Whether the settings still have this revision. They change a moment before the run ends.
     pub fn is_in_settings(&self) -> bool {
-        Mirror::named(&self.shard, &self.mirror.name)
-            .is_ok_and(|stored| stored.as_deref() == Some(&self.mirror))
+        self.mirror.is_in_settings(&self.shard)
     }
 
     pub fn copies(&self) -> Vec<Rc<Copy>> {
@@ -91,7 +90,7 @@ impl Run {
 
     /// All topics of the mirror.
     pub fn topics(&self) -> Vec<Arc<Topic>> {
-        self.shard.topics().borrow().iter().filter(|topic| self.mirror.has(topic)).cloned().collect()
+        self.mirror.topics(&self.shard)
     }
 
     /// Replaces the problems of a part, and logs the new ones.

@@ -20,13 +20,13 @@ use ringlog_reactor::marks::mutant;
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::settings::mirror_key;
 
-use super::acls;
 use super::definition::Mirror;
 use super::progress::PartitionProgress;
 use super::registry::{Part, Run};
 use super::reports::Reports;
 use super::source::Source;
 use super::topics::Plan;
+use super::{acls, beginnings};
 
 /// Runs on shard 0 of each node, and works while that node is the controller.
 pub async fn supervise(run: Rc<Run>) {
@@ -161,8 +161,8 @@ async fn end(run: &Run) -> Result<(), String> {
     let of_acls = run.shard.with_settings(ByBroker, |settings| {
         Vec::from_iter(settings.under(&prefix).map(|(key, _)| format!("{prefix}{key}")))
     });
-    change(run, of_acls.into_iter().chain([mirror_key(&run.mirror.name)]).map(|key| (key, None)).collect())
-        .await?;
+    let keys = of_acls.into_iter().chain([beginnings::key(&run.mirror.name), mirror_key(&run.mirror.name)]);
+    change(run, keys.map(|key| (key, None)).collect()).await?;
     tracing::info!(mirror = run.mirror.name, "a mirror was promoted: its topics accept producers");
     Ok(())
 }

@@ -435,3 +435,29 @@ fn a_mirror_of_no_topic_is_not_promoted_and_a_new_one_with_a_topic_is() {
         assert_eq!(sides.assert_same().await, 3);
     });
 }
+
+#[test]
+fn a_copy_without_a_record_stops_too_if_its_source_has_removed_records() {
+    for is_paused in [true, false] {
+        run(1, &[], async |machines| {
+            let sides = Sides::start(machines, 1).await;
+            let mut kafka = KafkaClient::connect_to(kafka_address(SOURCE)).await.unwrap();
+            sides.create().await;
+            sides.caught_up().await;
+            if is_paused {
+                sides.change(MirrorAction::Pause).await;
+            } else {
+                sleep(Duration::from_secs(2)).await;
+            }
+            machines.kill_all();
+            write(&sides.source, 0..10).await;
+            delete_records(&mut kafka, "orders", &[7]).await;
+            machines.start_all();
+            machines.wait_until_sound("orders").await;
+            if is_paused {
+                sides.change(MirrorAction::Resume).await;
+            }
+            sides.stopped_because("removed the offsets 0 to 6").await;
+        });
+    }
+}
