@@ -4,7 +4,7 @@
 //! - After each change of a leader, on either side, nothing is appended until the source has sent the last
 //!   copied batch again, or has removed it.
 //! - Offsets are only skipped if the source has them and has no records for them, or when the copy begins.
-//!   A schedule log also skips those that the source has removed.
+//!   A schedule log and a repartition topic also skip those that the source has removed.
 //!
 //! Tested by `a_mirror_stops_when_its_source_differs_and_deletes_nothing` and
 //! `a_mirror_begins_where_its_source_does_and_skips_nothing_later`.
@@ -128,6 +128,16 @@ impl Copy {
         }
     }
 
+    /// Whether this is a repartition topic of Kafka Streams. It has no retention: its application deletes the
+    /// records that it has processed.
+    fn is_purged(&self) -> bool {
+        let log = &self.importer.log;
+        let config = log.config();
+        let has_limit =
+            config.compaction.is_some() || config.retention_ms.or(config.retention_bytes).is_some();
+        !has_limit && log.id().is_records() && self.topic.name.ends_with("-repartition")
+    }
+
     /// Whether the copy may go on at the start of the source, if that is after its own end.
     fn may_skip(&self, state: &State, tail: &Tail) -> bool {
         let id = self.importer.log.id();
@@ -135,7 +145,7 @@ impl Copy {
             state.first_fetched.is_some()
                 || begun_ms(&self.importer.shard, &self.topic, id.partition).is_some()
         };
-        tail.is_blank() && !(id.is_records() && has_begun())
+        self.is_purged() || tail.is_blank() && !(id.is_records() && has_begun())
     }
 
     /// The offset of the next fetch. `None`: no fetch is due now.
@@ -246,8 +256,9 @@ impl Copy {
                 return Err(ImportError::Invalid(why));
             }
             self.state.borrow_mut().is_compared = true;
-            self.fill(tail, if is_new { header.base_offset } else { header.next_offset() }, is_wanted)
-                .await?;
+            let until = if is_new { header.base_offset } else { header.next_offset() };
+            self.abort_purged(tail, until.min(fetched.from), is_wanted)?;
+            self.fill(tail, until, is_wanted).await?;
             if is_new {
                 let appended =
                     self.importer.append(&header, &fetched.batches.slice_ref(bytes), is_wanted).await;
@@ -261,7 +272,28 @@ impl Copy {
             }
         }
         // A source without any record may still have used offsets, so the copy fills them.
-        if is_first && tail.is_blank() { self.fill(tail, fetched.from, is_wanted).await } else { Ok(()) }
+        if is_first {
+            self.abort_purged(tail, fetched.from, is_wanted)?;
+            self.fill(tail, fetched.from, is_wanted).await?;
+        }
+        Ok(())
+    }
+
+    /// Aborts the open transactions of a repartition topic that skips the offsets before `until`. Their
+    /// markers may have been there, and their records are about to be deleted here too.
+    fn abort_purged(
+        &self,
+        tail: &mut Tail,
+        until: i64,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<(), ImportError> {
+        let log = &self.importer.log;
+        let has_room = || log.open_transactions().len() as i64 <= until - tail.end;
+        if until > tail.end && self.is_purged() && has_room() && is_wanted() {
+            self.importer.abort_open_transactions()?;
+            tail.end = log.log_end();
+        }
+        Ok(())
     }
 
     async fn fill(
@@ -318,6 +350,9 @@ impl Copy {
         let log = &self.importer.log;
         let Tail { lead_in, first_end, .. } = state.tail?;
         let (source, _) = state.source?;
+        if self.is_purged() {
+            return Some(source.min(log.high_watermark())).filter(|start| *start > log.start_offset());
+        }
         let start = if source < first_end { source } else { lead_in?.min(source) };
         // The start of a schedule log moves with the progress of its schedule.
         let may_move = log.start_offset() == 0 && log.id().is_records();

@@ -420,6 +420,43 @@ fn the_offset_of_a_quiet_group_is_copied_again_after_it_was_deleted_here() {
 }
 
 #[test]
+fn a_repartition_topic_is_purged_with_its_source_also_during_a_pause() {
+    const TOPIC: &str = "orders-by-user-repartition";
+    run(1, &[], async |machines| {
+        let sides = Sides::start(machines, 1).await;
+        sides.source.admin().create_topic(TOPIC).config("retention.ms", "-1").send().await.unwrap();
+        let mut kafka = KafkaClient::connect_to(kafka_address(SOURCE)).await.unwrap();
+        let mut transaction = sides.source.transaction("task").build().await.unwrap();
+        let range = async || {
+            sleep(Duration::from_secs(5)).await;
+            let found = sides.admin.offsets(TOPIC, 0, Position::Begin).await.unwrap();
+            (found.start_offset, found.high_watermark)
+        };
+        for _ in 0..3 {
+            transaction.send(TOPIC, Record::new("done")).await.unwrap().await.unwrap();
+        }
+        transaction.commit().await.unwrap();
+        transaction.send(TOPIC, Record::new("open")).await.unwrap().await.unwrap();
+        sides.create().await;
+        assert_eq!(range().await, (0, 5));
+        delete_records(&mut kafka, TOPIC, &[2]).await;
+        assert_eq!(range().await, (2, 5));
+
+        sides.change(MirrorAction::Pause).await;
+        sleep(Duration::from_secs(1)).await;
+        transaction.commit().await.unwrap();
+        let producer = sides.source.producer(TOPIC).build().await.unwrap();
+        for _ in 0..4 {
+            producer.send(Record::new("later")).await.unwrap().await.unwrap();
+        }
+        delete_records(&mut kafka, TOPIC, &[8]).await;
+        sides.change(MirrorAction::Promote).await;
+        sides.ended().await;
+        assert_eq!(range().await, (8, 10));
+    });
+}
+
+#[test]
 fn a_mirror_of_no_topic_is_not_promoted_and_a_new_one_with_a_topic_is() {
     run(1, &[], async |machines| {
         let sides = Sides::start(machines, 1).await;
