@@ -67,7 +67,7 @@ Examples:
     /// Copy nothing for a while
     #[command(after_help = "\
 If the source's retention removes records meanwhile that are not copied yet, their partition stops. After a pause longer \
-than delete.retention.ms, a compacted copy can lack tombstones, and nothing notices that.
+than delete.retention.ms, a compacted copy can lack tombstones; `ringlog mirror status` then names it.
 
 Example:
   ringlog mirror pause old")]

@@ -18,15 +18,17 @@ use ringlog_broker_base::limits::{
     MAX_FILLED_OFFSETS, MIRROR_FETCH_WAIT, MIRROR_RETRY_AFTER, SOURCE_QUIET_FOR, SOURCE_SHORT_FOR,
 };
 use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_cluster::replica::leading::NotAdmitted;
 use ringlog_broker_engine::ops::import::{ImportError, Importer};
 use ringlog_kafka::Uuid;
 use ringlog_protocol::batch::{BatchError, BatchHeader, split_batches};
 use ringlog_reactor::marks::{mutant, reached};
-use ringlog_reactor::{Instant, now};
+use ringlog_reactor::{Instant, now, wall_clock_ms};
 
 use super::beginnings::begun_ms;
 use super::progress::PartitionProgress;
 use super::tail::Tail;
+use super::tombstones::note_doubt;
 
 /// What an operator can do about a copy that has stopped.
 const ADVICE: &str = "to copy it again, delete the topic here; to give it up, first leave it out with `ringlog mirror alter --topics`";
@@ -68,6 +70,8 @@ struct State {
     source: Option<(i64, i64)>,
     /// When the copy last had all that the source had.
     complete_at: Option<Instant>,
+    /// The records that the copy lacks were written after this time, in Unix milliseconds.
+    lacks_since_ms: i64,
     /// The times of the first and the last fetch that returned nothing, because the copy is complete.
     quiet: Option<(Instant, Instant)>,
     short_since: Option<Instant>,
@@ -256,6 +260,7 @@ impl Copy {
                 return Err(ImportError::Invalid(why));
             }
             self.state.borrow_mut().is_compared = true;
+            self.check_tombstones(tail, &header).await?;
             let until = if is_new { header.base_offset } else { header.next_offset() };
             self.abort_purged(tail, until.min(fetched.from), is_wanted)?;
             self.fill(tail, until, is_wanted).await?;
@@ -275,6 +280,28 @@ impl Copy {
         if is_first {
             self.abort_purged(tail, fetched.from, is_wanted)?;
             self.fill(tail, fetched.from, is_wanted).await?;
+        }
+        Ok(())
+    }
+
+    /// Notes it if compaction at the source may have removed a tombstone before or in the next batch. The
+    /// note is stored before the batch, which would hide the cause.
+    async fn check_tombstones(&self, tail: &Tail, next: &BatchHeader) -> Result<(), ImportError> {
+        let Importer { shard, log, .. } = &self.importer;
+        let Some(kept_ms) = log.config().compaction.as_ref().map(|rules| rules.keep_deletes_ms) else {
+            return Ok(());
+        };
+        let since_ms = self.state.borrow().lacks_since_ms.max(tail.last.map_or(0, |last| last.max_timestamp));
+        self.state.borrow_mut().lacks_since_ms = since_ms;
+        let has_gap = next.base_offset > tail.end || next.record_count <= next.last_offset_delta;
+        if !has_gap || next.next_offset() <= tail.end || tail.is_blank() {
+            return Ok(());
+        }
+        // A tombstone from before the beginning of the copy has removed its key before that was copied.
+        let begun_ms = begun_ms(shard, &self.topic, log.id().partition);
+        let is_late = begun_ms.is_some_and(|begun_ms| wall_clock_ms() - since_ms.max(begun_ms) > kept_ms);
+        if is_late && !note_doubt(shard, &self.topic).await {
+            return Err(ImportError::NotNow(NotAdmitted::NoContact.into()));
         }
         Ok(())
     }
@@ -334,7 +361,10 @@ impl Copy {
         let is_complete = state.is_compared && copied == end;
         state.error.clear();
         state.first_fetched.get_or_insert(from);
-        state.complete_at = if is_complete { Some(now()) } else { state.complete_at };
+        if is_complete {
+            state.complete_at = Some(now());
+            state.lacks_since_ms = wall_clock_ms();
+        }
         state.quiet =
             (is_complete && is_unchanged).then(|| (state.quiet.map_or(now(), |(first, _)| first), asked_at));
         state.short_since = (end < copied).then(|| state.short_since.unwrap_or_else(now));

@@ -29,5 +29,6 @@ mod source;
 mod supervisor;
 mod tail;
 mod tasks;
+mod tombstones;
 mod topic_settings;
 mod topics;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::limits::MAX_MIRROR_PROBLEMS;
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_engine::shard::state::Shard;
@@ -14,6 +15,7 @@ use super::copy::Copy;
 use super::definition::Mirror;
 use super::progress::{GroupProgress, Progress};
 use super::schedule::ScheduleCopy;
+use super::tombstones;
 
 /// The mirrors of a shard.
 pub struct Mirrors {
@@ -55,7 +57,7 @@ impl Mirrors {
             node: self.shard.node().number,
             partitions: run.partitions.borrow().values().map(|copy| copy.progress()).collect(),
             groups: run.groups.borrow().clone(),
-            problems: run.problems.borrow().values().flatten().cloned().collect(),
+            problems: run.problems(),
             waits_for: run.waits_for.borrow().clone(),
         };
         self.runs.borrow().iter().map(of_run).collect()
@@ -91,6 +93,14 @@ impl Run {
     /// All topics of the mirror.
     pub fn topics(&self) -> Vec<Arc<Topic>> {
         self.mirror.topics(&self.shard)
+    }
+
+    fn problems(&self) -> Vec<String> {
+        let mut all = Vec::from_iter(self.problems.borrow().values().flatten().cloned());
+        if self.shard.index() == HOME_SHARD {
+            all.extend(tombstones::problems(&self.shard, &self.mirror.name));
+        }
+        all
     }
 
     /// Replaces the problems of a part, and logs the new ones.

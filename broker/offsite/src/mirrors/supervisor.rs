@@ -26,7 +26,7 @@ use super::registry::{Part, Run};
 use super::reports::Reports;
 use super::source::Source;
 use super::topics::Plan;
-use super::{acls, beginnings};
+use super::{acls, beginnings, tombstones};
 
 /// Runs on shard 0 of each node, and works while that node is the controller.
 pub async fn supervise(run: Rc<Run>) {
@@ -157,12 +157,14 @@ async fn end(run: &Run) -> Result<(), String> {
         let results = run.shard.decider().alter_topics(&released).await;
         results.into_iter().collect::<Result<(), _>>().map_err(|error| error.to_string())?;
     }
-    let prefix = acls::prefix(&run.mirror.name);
-    let of_acls = run.shard.with_settings(ByBroker, |settings| {
-        Vec::from_iter(settings.under(&prefix).map(|(key, _)| format!("{prefix}{key}")))
-    });
-    let keys = of_acls.into_iter().chain([beginnings::key(&run.mirror.name), mirror_key(&run.mirror.name)]);
-    change(run, keys.map(|key| (key, None)).collect()).await?;
+    let name = &run.mirror.name;
+    let mut keys = vec![beginnings::key(name), mirror_key(name)];
+    for prefix in [acls::prefix(name), tombstones::prefix(name)] {
+        run.shard.with_settings(ByBroker, |settings| {
+            keys.extend(settings.under(&prefix).map(|(key, _)| format!("{prefix}{key}")));
+        });
+    }
+    change(run, keys.into_iter().map(|key| (key, None)).collect()).await?;
     tracing::info!(mirror = run.mirror.name, "a mirror was promoted: its topics accept producers");
     Ok(())
 }

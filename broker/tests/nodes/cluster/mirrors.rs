@@ -498,3 +498,51 @@ fn a_copy_without_a_record_stops_too_if_its_source_has_removed_records() {
         });
     }
 }
+
+/// Writes 2 MiB with the key `other`. That is enough to leave the journal, and to be compacted.
+async fn write_other_keys(sides: &Sides) {
+    let producer = sides.source.producer("orders").build().await.unwrap();
+    for number in 0..64 {
+        producer.send(Record::new(format!("{number:<32768}")).key("other")).await.unwrap().await.unwrap();
+    }
+}
+
+/// The source compacts a tombstone away during a pause.
+pub(super) async fn miss_a_tombstone(machines: &Machines) -> Sides {
+    let sides = Sides::start(machines, 1).await;
+    let compacted = [
+        ("cleanup.policy", "compact"),
+        ("delete.retention.ms", "10000"),
+        ("min.cleanable.dirty.ratio", "0.01"),
+        ("segment.bytes", "262144"),
+    ];
+    alter(&sides.source, &compacted).await;
+    let producer = sides.source.producer("orders").build().await.unwrap();
+    producer.send(Record::new("deleted").key("key")).await.unwrap().await.unwrap();
+    write_other_keys(&sides).await;
+    sleep(Duration::from_secs(40)).await;
+    sides.create().await;
+    sides.caught_up().await;
+    assert_eq!(sides.admin.mirrors().await.unwrap()[0].problems, [""; 0], "old gaps hide no tombstone");
+    sides.change(MirrorAction::Pause).await;
+    sleep(Duration::from_secs(1)).await;
+    producer.send(Record::tombstone("key")).await.unwrap().await.unwrap();
+    for _ in 0..2 {
+        write_other_keys(&sides).await;
+        sleep(Duration::from_secs(30)).await;
+    }
+    sides.change(MirrorAction::Resume).await;
+    sides.has_problem("topic `orders` may have keys that the source has deleted").await;
+    sides
+}
+
+#[test]
+fn a_compacted_copy_that_may_have_missed_a_tombstone_says_so_also_after_a_restart() {
+    run(1, &["partition compacted"], async |machines| {
+        let sides = miss_a_tombstone(machines).await;
+        sides.caught_up().await;
+        machines.kill_all();
+        machines.start_all();
+        sides.has_problem("may have keys that the source has deleted").await;
+    });
+}
