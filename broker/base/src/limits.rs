@@ -408,6 +408,10 @@ pub const RESTORED_AT_ONCE: usize = 4;
 pub const REMOTE_READ_CHECKED_EVERY: Duration = Duration::from_millis(4);
 /// The longest name of a mirror, and of its file of properties.
 pub const MAX_MIRROR_NAME_BYTES: usize = 64;
+/// The most promotions and failbacks whose offsets a cluster keeps.
+pub const MAX_MIRROR_EVENTS: usize = 64;
+/// The most bytes of these offsets: about 30,000 partitions. They are in the snapshot of the metadata.
+pub const MAX_MIRROR_HISTORY_BYTES: usize = 512 << 10;
 /// The most problems of one kind that a mirror reports. A pattern can match thousands of topics.
 pub const MAX_MIRROR_PROBLEMS: usize = 20;
 /// How often a mirror looks for new topics, settings, ACLs and offsets of groups at its source.

@@ -43,6 +43,19 @@ impl Admin {
         Ok(self.ask_mirror("", MirrorAction::Describe).await?.mirrors)
     }
 
+    /// The last promotions and failbacks, oldest first. A promotion has the stage `Ending`, and a failback
+    /// `Paused`. `waits_for` describes the event, and the `end` of a partition is the offset before which it
+    /// matches the source. A broker of an earlier release returns none.
+    ///
+    /// # Errors
+    /// As [`Admin::mirrors`].
+    ///
+    /// # Cancel safety
+    /// Cancel safe: it changes nothing.
+    pub async fn mirror_history(&self) -> Result<Vec<MirrorState>, AdminError> {
+        Ok(self.ask_mirror(".history", MirrorAction::Describe).await?.mirrors)
+    }
+
     /// Creates, changes or promotes a mirror. It returns when the cluster has stored the change.
     ///
     /// # Errors

@@ -1,5 +1,6 @@
 //! `ringlog mirror`: copies of the topics of another cluster, with the same offsets.
 
+mod history;
 mod promotion;
 mod status;
 
@@ -56,13 +57,17 @@ Exit codes: 0: all is copied as it arrives, or is paused; 1: there is a problem,
 
 Examples:
   ringlog mirror status
-  ringlog mirror status old --json")]
+  ringlog mirror status old --json
+  ringlog mirror status --history")]
     Status {
         /// Only this mirror
         name: Option<String>,
         /// Print JSON, with each partition
         #[arg(long)]
         json: bool,
+        /// Print the offsets of the last promotions and failbacks instead
+        #[arg(long)]
+        history: bool,
     },
     /// Copy nothing for a while
     #[command(after_help = "\
@@ -86,7 +91,8 @@ Example:
     /// End a mirror, so that its topics accept producers
     #[command(after_help = "\
 Stop the producers and the consumers of the source first. The command waits until all records and all offsets of groups \
-are here, and says what it waits for. If it is interrupted, the cluster goes on; `ringlog mirror resume` cancels that.
+are here, and says what it waits for. If it is interrupted, the cluster goes on; `ringlog mirror resume` cancels that. \
+It prints the offset at which each partition ends, and `ringlog mirror status --history` prints that again.
 
 With --now, the mirror ends with what it has. That is for a source that is lost, and also the way to remove a mirror.
 
@@ -153,7 +159,8 @@ pub fn run(args: &MirrorArgs) -> Result<(), Failure> {
     let client = args.broker.connect()?;
     let admin = client.admin();
     let (name, action, done) = match &args.action {
-        Action::Status { name, json } => return status::show(&admin, name.as_deref(), *json),
+        Action::Status { name, json, history: true } => return history::show(&admin, name.as_deref(), *json),
+        Action::Status { name, json, .. } => return status::show(&admin, name.as_deref(), *json),
         Action::Promote { name, now } => return promotion::promote(&admin, name, *now),
         Action::Create(settings) => {
             let all = MirrorSpec { groups: ".*".to_owned(), copies_acls: true, ..MirrorSpec::default() };

@@ -7,6 +7,7 @@ use ringlog_client::{Admin, MirrorAction, MirrorStage, MirroredTopic, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
 
+use super::history;
 use super::status::find;
 use crate::failure::Failure;
 
@@ -18,9 +19,12 @@ const UNANSWERED_FOR: Duration = Duration::from_secs(30);
 
 /// Promotes a mirror.
 pub fn promote(admin: &Admin, name: &str, now: bool) -> Result<(), Failure> {
-    let topics = find(admin, name)?.map(|mirror| mirror.topics).unwrap_or_default();
+    let (topics, problems) =
+        find(admin, name)?.map(|mirror| (mirror.topics, mirror.problems)).unwrap_or_default();
+    let earlier = block_on(admin.mirror_history()).unwrap_or_default();
     block_on(admin.change_mirror(name, if now { MirrorAction::PromoteNow } else { MirrorAction::Promote }))?;
     say!("promoting mirror {name}");
+    problems.iter().for_each(|problem| say!("ringlog: the mirror has a problem: {}", one_line(problem)));
     wait(admin, name)?;
     say!("mirror {name} has ended: producers may write to its topics");
     if now {
@@ -32,7 +36,7 @@ pub fn promote(admin: &Admin, name: &str, now: bool) -> Result<(), Failure> {
             "{lacking} missing; a transaction may be committed in only some of its partitions, and groups may read records again"
         );
     }
-    Ok(())
+    history::show_new(admin, name, &earlier)
 }
 
 fn wait(admin: &Admin, name: &str) -> Result<(), Failure> {

@@ -41,7 +41,7 @@ pub fn find(admin: &Admin, name: &str) -> Result<Option<MirrorState>, AdminError
 pub fn named(admin: &Admin, name: &str) -> Result<MirrorState, Failure> {
     let unknown = || {
         format!(
-            "there is no mirror `{name}`; one that was promoted is gone, and `ringlog mirror status` lists the others"
+            "there is no mirror `{name}`; one that was promoted is gone, `ringlog mirror status --history` has its offsets, and `ringlog mirror status` lists the others"
         )
     };
     find(admin, name)?.ok_or_else(|| Failure::said(unknown()))

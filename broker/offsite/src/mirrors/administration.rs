@@ -22,12 +22,13 @@ use ringlog_replication::levels;
 
 use super::beginnings;
 use super::definition::{Mirror, check};
+use super::history::{self, HISTORY};
 use super::progress::PartitionProgress;
 use super::reports::Reports;
 use super::source::Source;
 use super::topics::Plan;
 
-/// One mirror, or all if the name is empty. A mirror that does not exist is left out.
+/// One mirror, all if the name is empty, or the history. A mirror that does not exist is left out.
 ///
 /// # Errors
 /// If the entry of such a mirror cannot be read.
@@ -39,6 +40,10 @@ pub async fn describe(
     name: &str,
 ) -> Result<Vec<MirrorState>, TopicError> {
     shard.decider().catch_up().await;
+    let may_see = |topic: &str| may::<to::DescribeTopic>(shard, caller, topic);
+    if name == HISTORY {
+        return Ok(history::describe(shard, &may_see)?);
+    }
     let mirrors = if name.is_empty() {
         Mirror::all(shard).into_iter().collect::<Result<_, _>>()?
     } else {
@@ -48,7 +53,6 @@ pub async fn describe(
         return Ok(Vec::new());
     }
     let reports = Reports::collect(shard).await;
-    let may_see = |topic: &str| may::<to::DescribeTopic>(shard, caller, topic);
     let describe = |mirror: &Mirror| {
         let reported = reports.partitions(mirror);
         let table = shard.topics().borrow();

@@ -75,6 +75,8 @@ struct State {
     /// The times of the first and the last fetch that returned nothing, because the copy is complete.
     quiet: Option<(Instant, Instant)>,
     short_since: Option<Instant>,
+    /// The end of the log before the markers of a promotion.
+    copied_end: Option<i64>,
     retry_at: Option<Instant>,
     error: String,
     is_stopped: bool,
@@ -374,6 +376,16 @@ impl Copy {
         }
     }
 
+    /// Ends the copy for a promotion: notes its end, and aborts its open transactions.
+    pub fn end(&self) {
+        if !self.importer.log.open_transactions().is_empty() {
+            self.state.borrow_mut().copied_end.get_or_insert(self.importer.log.log_end());
+        }
+        self.pause(
+            &self.importer.abort_open_transactions().err().map(|error| error.to_string()).unwrap_or_default(),
+        );
+    }
+
     /// The start offset of the source, if the start of this log must still move there.
     pub fn due_start(&self) -> Option<i64> {
         let state = self.state.borrow();
@@ -404,6 +416,7 @@ impl Copy {
             topic: log.id().topic,
             partition: log.id().partition,
             end: log.high_watermark(),
+            copied_end: state.copied_end,
             source_end: state.source.map(|(_, end)| end),
             // A short lag is only the wait of a fetch for new records, so it is reported as 0.
             lag_ms: if lag < MIRROR_RETRY_AFTER { 0 } else { lag.as_millis() as u64 },

@@ -30,6 +30,9 @@ pub struct Mirror {
     pub cluster: String,
     #[serde(with = "Spec")]
     pub spec: MirrorSpec,
+    /// The offsets of its promotion are in the history.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recorded: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -62,7 +65,7 @@ impl Entry for Mirror {
 
 impl Mirror {
     pub fn new(name: &str, stage: MirrorStage, spec: MirrorSpec) -> Mirror {
-        Mirror { name: name.to_owned(), revision: 0, stage, cluster: String::new(), spec }
+        Mirror { name: name.to_owned(), revision: 0, stage, cluster: String::new(), spec, is_recorded: false }
     }
 
     /// All mirrors, in the order of their names.
@@ -190,7 +193,7 @@ mod tests {
     fn the_stored_form_stays_the_same() {
         let spec = MirrorSpec { from: vec!["a:1".into()], topics: ".*".into(), ..MirrorSpec::default() };
         let mirror =
-            Mirror { name: "m".into(), revision: 1, stage: MirrorStage::Paused, cluster: "c".into(), spec };
+            Mirror { revision: 1, cluster: "c".into(), ..Mirror::new("m", MirrorStage::Paused, spec) };
         let (key, text) = mirror.clone().stored();
         let spec =
             r#"{"from":["a:1"],"topics":".*","groups":"","properties":"","copies_acls":false,"settings":[]}"#;

@@ -49,16 +49,7 @@ pub async fn watch_partitions(run: Rc<Run>) {
         list_partitions(&run).await;
         let copies = run.copies();
         if run.mirror.stage == MirrorStage::Ending {
-            for copy in &copies {
-                copy.pause(
-                    &copy
-                        .importer
-                        .abort_open_transactions()
-                        .err()
-                        .map(|error| error.to_string())
-                        .unwrap_or_default(),
-                );
-            }
+            copies.iter().for_each(|copy| copy.end());
         }
         let due = Vec::from_iter(copies.iter().filter_map(|copy| Some((copy, copy.due_start()?))));
         let starts = Vec::from_iter(due.iter().map(|(copy, start)| (Rc::clone(&copy.importer.log), *start)));

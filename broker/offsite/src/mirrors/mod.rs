@@ -17,6 +17,7 @@ mod copy;
 mod definition;
 mod fetcher;
 mod groups;
+mod history;
 mod link;
 pub mod progress;
 mod properties;

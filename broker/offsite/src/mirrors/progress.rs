@@ -25,6 +25,8 @@ pub struct PartitionProgress {
     pub partition: u32,
     /// The high watermark of the copy.
     pub end: i64,
+    /// The end of the copy before this leader has aborted its open transactions, for a promotion.
+    pub copied_end: Option<i64>,
     pub source_end: Option<i64>,
     pub lag_ms: u64,
     pub is_stopped: bool,

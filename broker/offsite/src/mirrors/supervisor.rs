@@ -8,9 +8,10 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use ringlog_broker_base::limits::{MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER};
-use ringlog_broker_base::metadata::topic::Alteration;
+use ringlog_broker_base::metadata::topic::{Alteration, Topic};
 use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, MIRROR_SOURCE};
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::ops::owners::named;
@@ -26,7 +27,7 @@ use super::registry::{Part, Run};
 use super::reports::Reports;
 use super::source::Source;
 use super::topics::Plan;
-use super::{acls, beginnings, tombstones};
+use super::{acls, beginnings, history, tombstones};
 
 /// Runs on shard 0 of each node, and works while that node is the controller.
 pub async fn supervise(run: Rc<Run>) {
@@ -149,6 +150,17 @@ async fn end(run: &Run) -> Result<(), String> {
     check_partitions(run, &reports, |one| {
         one.has_open_transaction.then(|| format!("its open transactions are being aborted {}", one.error))
     })?;
+    if !run.mirror.is_recorded {
+        let reported = reports.partitions(&run.mirror);
+        let offsets = |topic: &Arc<Topic>| {
+            let all = (0..topic.partitions).filter_map(|number| reported.get(&(topic.id, number)));
+            (topic.name.clone(), all.map(|one| (one.copied_end.unwrap_or(one.end), 0)).collect())
+        };
+        let mut changes =
+            history::record(&run.shard, &run.mirror, run.topics().iter().map(offsets).collect());
+        changes.push(Mirror { is_recorded: true, ..run.mirror.clone() }.stored());
+        return change(run, changes).await;
+    }
     let changes = [MIRROR_NAME, MIRROR_SOURCE].map(|key| (key.to_owned(), None)).to_vec();
     let released = Vec::from_iter(
         run.topics().iter().map(|topic| Alteration { name: topic.name.clone(), changes: changes.clone() }),

@@ -312,6 +312,22 @@ async fn lose_the_source(machines: &Machines) {
 }
 
 #[test]
+fn a_promotion_stores_the_offsets_at_which_it_has_ended_the_copy() {
+    run(2, &[], async |machines| {
+        lose_the_source(machines).await;
+        machines.kill_all();
+        machines.start_all();
+        machines.wait_until_sound("orders").await;
+        let [event] = &machines.client().await.admin().mirror_history().await.unwrap()[..] else { panic!() };
+        // Offset 11 is the marker that aborts the open transaction.
+        assert_eq!(
+            (&*event.name, &*event.topics[0].name, event.topics[0].partitions[0].end),
+            (NAME, "orders", 11)
+        );
+    });
+}
+
+#[test]
 fn a_group_goes_on_after_a_lost_source_and_skips_no_record() {
     run(2, &[], lose_the_source);
 }
