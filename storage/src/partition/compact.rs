@@ -41,7 +41,7 @@ impl Partition {
     }
 
     /// The sequence number of the frame with the last cut record.
-    pub(crate) fn last_cut(&self) -> u64 {
+    pub fn last_cut(&self) -> u64 {
         self.last_cut.get()
     }
 

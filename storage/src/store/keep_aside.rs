@@ -78,7 +78,19 @@ impl Store {
     /// # Errors
     /// When the log cannot be read, or the file cannot be written. Do not cut the log then.
     pub async fn keep_aside(&self, partition: &Partition, from: i64) -> Result<Option<KeptAside>, CutError> {
-        let offsets = from.max(partition.local_start())..partition.log_end();
+        self.keep_all_aside(partition, from.max(partition.local_start())).await
+    }
+
+    /// As [`Store::keep_aside`], with the batches that only the object store has.
+    ///
+    /// # Errors
+    /// As [`Store::keep_aside`].
+    pub async fn keep_all_aside(
+        &self,
+        partition: &Partition,
+        from: i64,
+    ) -> Result<Option<KeptAside>, CutError> {
+        let offsets = from.max(partition.start_offset())..partition.log_end();
         let contents = self.read_entries(partition, &offsets, async |_, _| Ok(())).await?;
         let has_records = contents.records > 0 && !mutant("cut-keeps-nothing");
         let Some(first_offset) = contents.first_offset.filter(|_| has_records) else { return Ok(None) };
@@ -139,7 +151,12 @@ impl Store {
         let bytes = (FIXED_BYTES + partition.topic_name().len()) as u64;
         let (mut contents, mut offset) = (Contents { bytes, ..Contents::default() }, offsets.start);
         while offset < offsets.end {
-            let read = partition.read_for_replica(offset, self.step_bytes(COLD_READ_BYTES)).await?;
+            let most = self.step_bytes(COLD_READ_BYTES);
+            let read = if partition.is_remote(offset) {
+                partition.read_remote(offset, most).await?
+            } else {
+                partition.read_for_replica(offset, most).await?
+            };
             if read.next_offset <= offset {
                 return Err(changed());
             }
