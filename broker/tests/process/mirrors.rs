@@ -62,3 +62,26 @@ fn a_copy_that_has_stopped_is_seen_everywhere() {
     assert!(copy.run(&["mirror", "promote", "old", "--now"]).stderr.contains("only some of its partitions"));
     assert_eq!(copy.run(&["consume", "t", "--until-end"]).text(), "old\n");
 }
+
+#[test]
+fn a_promotion_prints_its_offsets_and_a_failback_the_records_that_it_has_set_aside() {
+    let (old_kafka, new_kafka) = (free_address(), free_address());
+    let (_, old, _old) = started(1, &["--kafka-listen", &old_kafka]);
+    let (_, new, _new) = started(1, &["--kafka-listen", &new_kafka]);
+    let has_row = |text: &str, row: &str| text.lines().any(|line| line.split_whitespace().eq(row.split(' ')));
+    old.run_with_input(&["produce", "t"], "a\nb\nc\n");
+    new.run(&["mirror", "create", "m", "--from", &old_kafka, "--topics", "t"]);
+    new.run(&["consume", "t", "--count", "3"]);
+    assert!(has_row(new.run(&["mirror", "promote", "m", "--now"]).text(), "t 0 3"));
+    assert!(has_row(new.run(&["mirror", "status", "m", "--history"]).text(), "t 0 3"));
+    old.run_with_input(&["produce", "t"], "lost\nlost too\n");
+    new.run_with_input(&["produce", "t"], "d\n");
+
+    let back = old.run(&["mirror", "create", "back", "--from", &new_kafka, "--topics", "t", "--failback"]);
+    assert!(has_row(back.text(), "t 0 3 2 records are in a side file"), "{}", back.text());
+    assert_eq!(old.run(&["consume", "t", "--count", "4"]).text(), "a\nb\nc\nd\n");
+    let history: Value =
+        serde_json::from_str(old.run(&["mirror", "status", "--history", "--json"]).text()).unwrap();
+    assert_eq!(history[0]["event"], "failback");
+    assert_eq!(history[0]["topics"][0]["partitions"][0]["offset"], 3);
+}

@@ -56,7 +56,8 @@ impl Admin {
         Ok(self.ask_mirror(".history", MirrorAction::Describe).await?.mirrors)
     }
 
-    /// Creates, changes or promotes a mirror. It returns when the cluster has stored the change.
+    /// Creates, changes or promotes a mirror. It returns when the cluster has stored the change. With
+    /// `mirror.failback` = `true` among its settings, `Create` or `Alter` begins a failback.
     ///
     /// # Errors
     /// A refusal that says why the source cannot be mirrored, or what else is wrong.

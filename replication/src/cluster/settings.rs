@@ -44,6 +44,9 @@ pub fn leaving(node: NodeId) -> String {
 /// The keys of mirrors begin with this. The broker gives them their meaning.
 pub const MIRRORS: &str = "mirror.";
 
+/// While a key has this and the id of a topic, no node leads or follows its partitions: a failback cuts them.
+pub const SUSPENDED: &str = "mirror-cut.";
+
 /// The keys of the exchanges, queues and bindings of gateways begin with this.
 pub const ROUTING: &str = "routing.";
 
@@ -53,6 +56,11 @@ pub const REMOTE: &str = "remote.";
 /// The key of a mirror.
 pub fn mirror_key(name: &str) -> String {
     format!("{MIRRORS}{name}")
+}
+
+/// The key that suspends a topic.
+pub fn suspended_key(topic: u64) -> String {
+    format!("{SUSPENDED}{topic}")
 }
 
 /// The key of [`MOVE_RATE`] for one node.

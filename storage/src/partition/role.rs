@@ -23,7 +23,7 @@ pub enum Role {
 
 impl Role {
     /// The leader epoch of new batches from producers; `None` on a follower.
-    pub(super) fn leader_epoch(self) -> Option<i32> {
+    pub fn leader_epoch(self) -> Option<i32> {
         match self {
             Role::LeadsAlone { leader_epoch } | Role::Leads { leader_epoch } => Some(leader_epoch),
             Role::Follows => None,

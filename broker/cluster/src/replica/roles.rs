@@ -7,6 +7,7 @@ use ringlog_broker_base::metadata::topic::owner;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::{boxed, now};
 use ringlog_replication::cluster::command::{Change, Command};
+use ringlog_replication::cluster::settings::SUSPENDED;
 use ringlog_replication::cluster::state::{self, Cluster, TopicId};
 use ringlog_replication::follower::Follower;
 use ringlog_replication::isr::{InSyncState, Member};
@@ -40,6 +41,11 @@ impl Replicas {
         let mut turn = Turn::default();
         for command in commands {
             let Ok(changes) = steps::apply(&self.cluster, command).await else { continue };
+            if let Command::ReplaceSettings { changes, .. } = command {
+                for topic in changes.iter().filter_map(|(key, _)| key.strip_prefix(SUSPENDED)?.parse().ok()) {
+                    self.topic_changed(topic).await;
+                }
+            }
             for change in changes {
                 match change {
                     Change::Node(node) => {
@@ -122,6 +128,14 @@ impl Replicas {
         }
     }
 
+    /// Whether this node has a replica of a suspended topic, and has ended its role. No batch reaches or
+    /// leaves the log then.
+    pub fn has_suspended(self: &Rc<Self>, id: PartitionId) -> bool {
+        self.take_due_role(id);
+        is_suspended(&self.cluster(), id.topic)
+            && self.roles.replica(id).is_some_and(|replica| matches!(*replica.role.borrow(), Role::Idle))
+    }
+
     /// Changes the role for all logs of a partition to the one in the metadata.
     fn take_role(self: &Rc<Self>, id: state::PartitionId) {
         let logs = stored_id(id).logs(self.cluster().logs_of(id.topic).count());
@@ -148,7 +162,7 @@ impl Replicas {
         if !known.elr.contains(&me) {
             self.note_in_sync(&replica, known.isr.contains(&me).then_some(known.leader_epoch));
         }
-        match known.leader {
+        match known.leader.filter(|_| !is_suspended(&cluster, id.topic)) {
             Some(leader) if leader == me => {
                 let incarnation = |node: &NodeId| cluster.nodes[node].info.generation;
                 let member = |node: &NodeId| Member { node: *node, incarnation: incarnation(node) };
@@ -333,4 +347,9 @@ impl Replicas {
             sessions.for_each(|session| session.end());
         }
     }
+}
+
+/// Whether a failback cuts the logs of a topic.
+fn is_suspended(cluster: &Cluster, topic: TopicId) -> bool {
+    cluster.settings.under(SUSPENDED).any(|(id, _)| id.parse() == Ok(topic))
 }

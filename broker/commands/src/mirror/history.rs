@@ -24,15 +24,22 @@ pub fn show(admin: &Admin, name: Option<&str>, json: bool) -> Result<(), Failure
     events.iter().try_for_each(|event| write(event, &mut output))
 }
 
-/// Prints the newest event of a mirror that is not among the `earlier` ones.
-pub fn show_new(admin: &Admin, name: &str, earlier: &[MirrorState]) -> Result<(), Failure> {
+/// Prints the newest event of a mirror that has this stage, and is not among the `earlier` ones. Returns
+/// false if the cluster has none.
+pub fn show_new(
+    admin: &Admin,
+    name: &str,
+    stage: MirrorStage,
+    earlier: &[MirrorState],
+) -> Result<bool, Failure> {
     let Ok(events) = block_on(admin.mirror_history()) else {
         say!("the cluster does not answer now; `ringlog mirror status {name} --history` prints the offsets");
-        return Ok(());
+        return Ok(true);
     };
-    match events.iter().rfind(|event| event.name == name && !earlier.contains(event)) {
-        Some(event) => write(event, &mut Output::open()?),
-        None => Ok(()),
+    match events.iter().rfind(|event| event.name == name && event.stage == stage && !earlier.contains(event))
+    {
+        Some(event) => write(event, &mut Output::open()?).map(|()| true),
+        None => Ok(false),
     }
 }
 

@@ -1,8 +1,10 @@
 //! `ringlog mirror`: copies of the topics of another cluster, with the same offsets.
 
+mod failback;
 mod history;
 mod promotion;
 mod status;
+mod waiting;
 
 use clap::builder::BoolishValueParser;
 use clap::{Args, Subcommand};
@@ -36,7 +38,8 @@ producers until `ringlog mirror promote`. Topics that match later are copied too
 
 Examples:
   ringlog mirror create old --from kafka-1:9092 --topics '.*'
-  ringlog mirror create old --from kafka-1:9093 --topics orders --properties kafka.properties")]
+  ringlog mirror create old --from kafka-1:9093 --topics orders --properties kafka.properties
+  ringlog mirror create back --from new-site:9092 --topics orders --failback")]
     Create(Settings),
     /// Change the settings of a mirror
     #[command(after_help = "\
@@ -80,7 +83,7 @@ Example:
         /// The name of the mirror
         name: String,
     },
-    /// Copy again after a pause, or cancel a promotion that still waits
+    /// Copy again after a pause, or cancel a promotion or a failback that still waits
     #[command(after_help = "\
 Example:
   ringlog mirror resume old")]
@@ -130,6 +133,10 @@ struct Settings {
     /// A setting that the topics get instead of that of the source; may be given more than once
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
     set: Vec<(String, String)>,
+    /// Continue topics that have records here, or have stopped: keep the prefix that the source has too, and
+    /// move the rest into side files
+    #[arg(long)]
+    failback: bool,
 }
 
 impl Settings {
@@ -150,6 +157,7 @@ impl Settings {
         spec.copies_acls = self.acls.unwrap_or(spec.copies_acls);
         spec.settings.retain(|(key, _)| !unset.contains(key) && self.set.iter().all(|(new, _)| new != key));
         spec.settings.extend(self.set.iter().cloned());
+        spec.settings.extend(self.failback.then(|| ("mirror.failback".to_owned(), true.to_string())));
         spec
     }
 }
@@ -173,7 +181,12 @@ pub fn run(args: &MirrorArgs) -> Result<(), Failure> {
         Action::Pause { name } => (name, MirrorAction::Pause, "is paused"),
         Action::Resume { name } => (name, MirrorAction::Resume, "copies again"),
     };
-    block_on(admin.change_mirror(name, action))?;
+    match &args.action {
+        Action::Create(settings) | Action::Alter { settings, .. } if settings.failback => {
+            failback::run(&admin, name, action)?;
+        }
+        _ => block_on(admin.change_mirror(name, action))?,
+    }
     say!("mirror {name} {done}; `ringlog mirror status` shows how far it is");
     Ok(())
 }

@@ -1,21 +1,13 @@
 //! `ringlog mirror promote`: ends a mirror, and waits until its topics accept producers.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
 use ringlog_client::{Admin, MirrorAction, MirrorStage, MirroredTopic, block_on};
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
 
 use super::history;
 use super::status::find;
+use super::waiting::wait_while;
 use crate::failure::Failure;
-
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// Each promotion waits a few seconds for a quiet source, so the command explains only a longer wait.
-const SILENT_FOR: Duration = Duration::from_secs(6);
-/// The cluster may fail to answer for this long, as during an election.
-const UNANSWERED_FOR: Duration = Duration::from_secs(30);
 
 /// Promotes a mirror.
 pub fn promote(admin: &Admin, name: &str, now: bool) -> Result<(), Failure> {
@@ -25,7 +17,11 @@ pub fn promote(admin: &Admin, name: &str, now: bool) -> Result<(), Failure> {
     block_on(admin.change_mirror(name, if now { MirrorAction::PromoteNow } else { MirrorAction::Promote }))?;
     say!("promoting mirror {name}");
     problems.iter().for_each(|problem| say!("ringlog: the mirror has a problem: {}", one_line(problem)));
-    wait(admin, name)?;
+    if wait_while(admin, name, |mirror| matches!(mirror.stage, MirrorStage::Promoting | MirrorStage::Ending))?
+        .is_some()
+    {
+        return Err(Failure::said(format!("the promotion of mirror {name} was cancelled")));
+    }
     say!("mirror {name} has ended: producers may write to its topics");
     if now {
         let lacking = match topics.iter().map(MirroredTopic::lag).sum::<Option<i64>>() {
@@ -36,28 +32,5 @@ pub fn promote(admin: &Admin, name: &str, now: bool) -> Result<(), Failure> {
             "{lacking} missing; a transaction may be committed in only some of its partitions, and groups may read records again"
         );
     }
-    history::show_new(admin, name, &earlier)
-}
-
-fn wait(admin: &Admin, name: &str) -> Result<(), Failure> {
-    let (began, mut answered_at, mut said) = (Instant::now(), Instant::now(), String::new());
-    loop {
-        sleep(LOOK_EVERY);
-        let mirror = match find(admin, name) {
-            Ok(Some(mirror)) => mirror,
-            Ok(None) => return Ok(()),
-            Err(_) if answered_at.elapsed() < UNANSWERED_FOR => continue,
-            Err(error) => return Err(error.into()),
-        };
-        answered_at = Instant::now();
-        if matches!(mirror.stage, MirrorStage::Running | MirrorStage::Paused) {
-            return Err(Failure::said(format!("the promotion of mirror {name} was cancelled")));
-        }
-        // The numbers in the message change at each check, so they are not compared.
-        let message = mirror.waits_for.replace(|letter: char| letter.is_ascii_digit(), "");
-        if began.elapsed() >= SILENT_FOR && !message.is_empty() && message != said {
-            say!("ringlog: waiting: {}", one_line(&mirror.waits_for));
-            said = message;
-        }
-    }
+    history::show_new(admin, name, MirrorStage::Ending, &earlier).map(drop)
 }

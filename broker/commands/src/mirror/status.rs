@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 
-use ringlog_client::{Admin, AdminError, MirrorState, MirroredPartition, MirroredTopic, block_on};
+use ringlog_client::{
+    Admin, AdminError, MirrorStage, MirrorState, MirroredPartition, MirroredTopic, block_on,
+};
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::escape::one_line;
 use ringlog_reactor::say;
@@ -69,8 +71,8 @@ fn write(mirror: &MirrorState, output: &mut Output) -> Result<(), Failure> {
     if mirror.topics.is_empty() && notes.is_empty() {
         notes.push(format!("no topic matches `{}` yet; the pattern is for whole names", mirror.spec.topics));
     }
-    notes
-        .extend((!mirror.waits_for.is_empty()).then(|| format!("the promotion waits: {}", mirror.waits_for)));
+    let step = if is_failing_back(mirror) { "failback" } else { "promotion" };
+    notes.extend((!mirror.waits_for.is_empty()).then(|| format!("the {step} waits: {}", mirror.waits_for)));
     output.print(|out| notes.iter().try_for_each(|note| writeln!(out, "{}", one_line(note))))
 }
 
@@ -125,4 +127,9 @@ fn as_json(mirror: &MirrorState) -> Value {
         "waits_for": Some(&mirror.waits_for).filter(|message| !message.is_empty()),
         "topics": Vec::from_iter(mirror.topics.iter().map(topic)),
     })
+}
+
+/// Whether a failback of the mirror is in progress.
+pub fn is_failing_back(mirror: &MirrorState) -> bool {
+    mirror.stage == MirrorStage::Paused && !mirror.waits_for.is_empty()
 }

@@ -100,7 +100,7 @@ fn admit(
 }
 
 /// Stored as the leader epoch of an offset that a mirror has copied. Clients get -1, which means no epoch.
-const COPIED: i32 = -2;
+pub const COPIED: i32 = -2;
 
 /// Stores offsets that a mirror has read at its source. They replace offsets that were copied before. A
 /// commit of the group in this cluster is replaced only by a higher offset, and only for the partitions in

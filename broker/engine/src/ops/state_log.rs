@@ -111,7 +111,9 @@ impl StateLog {
 
     /// Whether this node still leads the log in the same epoch.
     pub fn is_current(&self) -> bool {
-        led(ByBroker, &self.shard, self.log.id()).is_ok() && self.log.leader_epoch() == self.epoch
+        // A failback ends the role for a moment, also on a node that is alone.
+        led(ByBroker, &self.shard, self.log.id()).is_ok()
+            && self.log.role().leader_epoch() == Some(self.epoch)
     }
 
     /// Resolves when a write has ended, or [`StateLog::notify`] was called.

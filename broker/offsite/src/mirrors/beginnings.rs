@@ -9,6 +9,7 @@ use ringlog_broker_base::metadata::topic_config::MIRROR_NAME;
 use ringlog_broker_control::inside::{ByBroker, Inside};
 use ringlog_broker_engine::shard::entries::{Entry, Keys, Table};
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_reactor::cold::ColdSort;
 use ringlog_reactor::{sleep, wall_clock_ms};
 use serde::{Deserialize, Serialize};
 
@@ -50,12 +51,9 @@ impl Beginnings {
         Some((self.0[at].1, self.0[at].2))
     }
 
-    /// Sets how many partitions of a topic have begun, and when.
-    pub fn set(&mut self, topic: u64, partitions: u32, begun_ms: i64) {
-        match self.0.binary_search_by_key(&topic, |(id, ..)| *id) {
-            Ok(at) => self.0[at] = (topic, partitions, begun_ms),
-            Err(at) => self.0.insert(at, (topic, partitions, begun_ms)),
-        }
+    /// Lets the copy of a topic begin again.
+    pub fn forget(&mut self, topic: u64) {
+        self.0.retain(|(id, ..)| *id != topic);
     }
 
     /// The change of the settings that stores this entry.
@@ -83,20 +81,20 @@ pub async fn follow(run: Rc<Run>) {
 /// Stores the topics whose copies have all begun. The nodes are asked only if some topic is not stored yet.
 pub async fn record(shard: &Shard, mirror: &Mirror) {
     let Some(known) = Beginnings::of(shard, &mirror.name) else { return };
-    let topics = mirror.topics(shard);
+    let mut topics = mirror.topics(shard);
     if topics.iter().all(|topic| known.find(topic.id).is_some_and(|(count, _)| count == topic.partitions)) {
         return;
     }
     let reports = Reports::collect(shard).await;
     let reported = reports.partitions(mirror);
     let mut next = Beginnings::default();
+    topics.sort_cold_by_key(|topic| topic.id);
     for topic in topics {
         let has_begun = |number: &u32| reported.get(&(topic.id, *number)).is_some_and(|one| one.has_begun);
-        let (before, begun_ms) =
-            known.find(topic.id).filter(|(count, _)| *count > 0).unwrap_or((0, wall_clock_ms()));
+        let (before, begun_ms) = known.find(topic.id).unwrap_or((0, wall_clock_ms()));
         let count = before + (before..topic.partitions).take_while(has_begun).count() as u32;
         if count > 0 {
-            next.set(topic.id, count, begun_ms);
+            next.0.push((topic.id, count, begun_ms));
         }
     }
     if next != *known && mirror.is_in_settings(shard) {

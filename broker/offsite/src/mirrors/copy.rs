@@ -9,7 +9,7 @@
 //! Tested by `a_mirror_stops_when_its_source_differs_and_deletes_nothing` and
 //! `a_mirror_begins_where_its_source_does_and_skips_nothing_later`.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use ringlog_broker_base::limits::{
     MAX_FILLED_OFFSETS, MIRROR_FETCH_WAIT, MIRROR_RETRY_AFTER, SOURCE_QUIET_FOR, SOURCE_SHORT_FOR,
 };
 use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_base::metadata::topic_config::MIRROR_NAME;
 use ringlog_broker_cluster::replica::leading::NotAdmitted;
 use ringlog_broker_engine::ops::import::{ImportError, Importer};
 use ringlog_kafka::Uuid;
@@ -26,12 +27,13 @@ use ringlog_reactor::marks::{mutant, reached};
 use ringlog_reactor::{Instant, now, wall_clock_ms};
 
 use super::beginnings::begun_ms;
+use super::definition::Cut;
 use super::progress::PartitionProgress;
 use super::tail::Tail;
 use super::tombstones::note_doubt;
 
 /// What an operator can do about a copy that has stopped.
-const ADVICE: &str = "to copy it again, delete the topic here; to give it up, first leave it out with `ringlog mirror alter --topics`";
+const ADVICE: &str = "its records may be the only ones: `ringlog mirror alter NAME --failback` moves those that the source lacks into a side file and copies again, and `ringlog mirror promote NAME --now` ends the mirror with them";
 
 /// The leader of a partition at the source.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,6 +57,8 @@ pub struct Fetched {
 pub struct Copy {
     pub importer: Importer,
     pub topic: Arc<Topic>,
+    /// What a failback has found.
+    pub cut: Cell<Option<Cut>>,
     state: RefCell<State>,
 }
 
@@ -84,7 +88,8 @@ struct State {
 
 impl Copy {
     pub fn new(importer: Importer, topic: Arc<Topic>) -> Copy {
-        Copy { importer, topic, state: RefCell::new(State { complete_at: Some(now()), ..State::default() }) }
+        let state = RefCell::new(State { complete_at: Some(now()), ..State::default() });
+        Copy { importer, topic, cut: Cell::new(None), state }
     }
 
     pub fn partition(&self) -> i32 {
@@ -130,7 +135,9 @@ impl Copy {
                 partition = self.partition(),
                 "a mirror has stopped: {why}"
             );
-            (state.error, state.leader, state.quiet) = (format!("{why}; {ADVICE}"), None, None);
+            let advice =
+                ADVICE.replace("NAME", self.topic.config.get(MIRROR_NAME).map_or("NAME", String::as_str));
+            (state.error, state.leader, state.quiet) = (format!("{why}; {advice}"), None, None);
         }
     }
 
@@ -417,6 +424,7 @@ impl Copy {
             partition: log.id().partition,
             end: log.high_watermark(),
             copied_end: state.copied_end,
+            cut: self.cut.get().filter(|cut| cut.end == log.log_end()),
             source_end: state.source.map(|(_, end)| end),
             // A short lag is only the wait of a fetch for new records, so it is reported as 0.
             lag_ms: if lag < MIRROR_RETRY_AFTER { 0 } else { lag.as_millis() as u64 },

@@ -9,12 +9,14 @@ use ringlog_broker_base::config::NodeAddress;
 use ringlog_broker_base::limits::MAX_MIRROR_NAME_BYTES;
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, check_new, is_of_mirror, partition_config};
-use ringlog_broker_control::inside::ByBroker;
+use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_broker_engine::ops::error::TopicError;
 use ringlog_broker_engine::shard::entries::{Entry, Keys, Parsed, Table, Unreadable};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::{MirrorSpec, MirrorStage};
 use ringlog_reactor::cold::ColdCollect;
-use ringlog_replication::cluster::settings::{MIRRORS, mirror_key};
+use ringlog_replication::cluster::settings::{MIRRORS, SettingChanges, mirror_key};
+use ringlog_storage::PartitionId;
 use serde::{Deserialize, Serialize};
 
 /// The definition of a mirror, as it is stored in the settings of the cluster, in JSON.
@@ -33,6 +35,54 @@ pub struct Mirror {
     /// The offsets of its promotion are in the history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recorded: bool,
+    /// The failback in progress. The stage is `Paused` then, so that an earlier release copies nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failback: Option<Failback>,
+}
+
+/// A failback, which makes topics that have records a prefix of the source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failback {
+    /// The second stage has begun, which cannot be cancelled.
+    pub is_cutting: bool,
+    pub topics: Vec<Returning>,
+}
+
+/// A topic in a failback.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Returning {
+    pub id: u64,
+    /// Its new value of `mirror.source`.
+    pub source: String,
+    /// No record of it stays.
+    pub is_whole: bool,
+    /// The cut of each partition. Empty in the first stage.
+    pub cuts: Vec<Cut>,
+}
+
+/// The result of comparing a partition with the source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cut {
+    /// The offsets before this one stay.
+    pub at: i64,
+    /// The end of the log before the cut.
+    pub end: i64,
+    /// The records from `at` on, which are in a side file.
+    pub records: u64,
+}
+
+impl Failback {
+    pub fn topic(&self, id: u64) -> Option<&Returning> {
+        self.topics.iter().find(|topic| topic.id == id)
+    }
+}
+
+impl Returning {
+    /// The partitions that lose offsets, and their new ends.
+    pub fn shortened(&self) -> impl Iterator<Item = (PartitionId, i64)> {
+        let all = (0..).zip(&self.cuts).filter(|(_, cut)| cut.at < cut.end);
+        all.map(|(partition, cut)| (PartitionId { topic: self.id, partition }, cut.at))
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -65,7 +115,15 @@ impl Entry for Mirror {
 
 impl Mirror {
     pub fn new(name: &str, stage: MirrorStage, spec: MirrorSpec) -> Mirror {
-        Mirror { name: name.to_owned(), revision: 0, stage, cluster: String::new(), spec, is_recorded: false }
+        Mirror {
+            name: name.to_owned(),
+            revision: 0,
+            stage,
+            cluster: String::new(),
+            spec,
+            is_recorded: false,
+            failback: None,
+        }
     }
 
     /// All mirrors, in the order of their names.
@@ -86,6 +144,20 @@ impl Mirror {
     /// Whether the settings still have this revision.
     pub fn is_in_settings(&self, shard: &Shard) -> bool {
         Mirror::named(shard, &self.name).is_ok_and(|stored| stored.as_deref() == Some(self))
+    }
+
+    /// Makes changes of the settings, unless this revision was replaced: it returns false then. The steps of
+    /// a failback leave that check to the metadata log, because a lost step would leave topics suspended.
+    pub async fn change(&self, shard: &Shard, changes: SettingChanges) -> Result<bool, TopicError> {
+        if !self.is_in_settings(shard) {
+            return Ok(false);
+        }
+        if self.failback.is_none() {
+            return shard.decider().change_entries(changes).await.map(|()| true);
+        }
+        let text =
+            shard.with_entries(ByBroker, |table: &Table<Mirror>| table.text(&self.name).map(str::to_owned));
+        shard.decider().replace_entries(vec![(mirror_key(&self.name), text)], changes).await
     }
 
     /// All topics of the mirror.

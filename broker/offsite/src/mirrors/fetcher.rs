@@ -2,6 +2,7 @@
 //! time to each broker of the source, for all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use ringlog_broker_engine::ops::owners::{led, logs_on};
 use ringlog_kafka::messages::fetch_request::{FetchPartition, FetchTopic};
 use ringlog_kafka::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ringlog_kafka::messages::metadata_response::MetadataResponseTopic;
-use ringlog_kafka::messages::{BrokerId, FetchRequest, ListOffsetsRequest, TopicName};
+use ringlog_kafka::messages::{BrokerId, FetchRequest, ListOffsetsRequest, ListOffsetsResponse, TopicName};
 use ringlog_kafka::reply::text;
 use ringlog_kafka::{Code, Uuid};
 use ringlog_protocol::messages::MirrorStage;
@@ -32,9 +33,11 @@ use super::source::Source;
 use super::topics::is_recreated;
 
 /// From this version on, a fetch names its topics by their ids.
-const WITH_IDS: i16 = 13;
+pub const WITH_IDS: i16 = 13;
 /// The special timestamps that ask for the start and the end of a log.
 const ENDS: [i64; 2] = [-2, -1];
+/// The versions of the requests for them.
+pub const RANGE_VERSIONS: RangeInclusive<i16> = 4..=7;
 
 /// A partition in a fetch.
 struct Asked {
@@ -133,7 +136,11 @@ fn note_leader(copy: &Copy, topic: Option<&MetadataResponseTopic>) {
     let Some(topic) = topic.filter(|_| error == 0) else {
         return match Code::try_from_code(error) {
             Some(Code::UnknownTopicOrPartition) => {
-                copy.lose_leader("the source does not have the topic any more; delete it here too, or keep it with `promote --now`")
+                let log = &copy.importer.log;
+                copy.lose_leader(&format!(
+                    "the source does not have the topic any more; `promote --now` keeps the copy, and deleting it here drops up to {} records of this partition, which have no other copy",
+                    log.log_end() - log.start_offset()
+                ))
             }
             _ => copy.lose_leader(&check(error).err().unwrap_or_default()),
         };
@@ -275,29 +282,36 @@ async fn committed(copies: Vec<Rc<Copy>>) {
 /// Asks for the start and the end of partitions that do not have the fetched offset.
 async fn find_ranges(link: &mut Link, asked: &[&Asked]) -> Result<(), String> {
     for some in asked.chunks(50) {
-        let request = |one: &Asked, at| {
-            let partition = ListOffsetsPartition::default().with_partition_index(one.copy.partition());
-            let partitions = vec![partition.with_current_leader_epoch(one.leader.epoch).with_timestamp(at)];
-            let topic = ListOffsetsTopic::default().with_name(TopicName(text(&one.copy.topic.name)));
-            ListOffsetsRequest::default()
-                .with_replica_id(BrokerId(-1))
-                .with_topics(vec![topic.with_partitions(partitions)])
-        };
-        let requests = Vec::from_iter(some.iter().flat_map(|one| ENDS.map(|at| request(one, at))));
-        let offset = |reply: &ringlog_kafka::messages::ListOffsetsResponse| {
-            let found = reply
-                .topics
-                .first()
-                .and_then(|topic| topic.partitions.first())
-                .ok_or("its reply lacks the partition")?;
-            check(found.error_code).map(|()| found.offset)
-        };
-        for (one, replies) in some.iter().zip(link.ask_all(4..=7, &requests).await?.chunks(2)) {
-            match offset(&replies[0]).and_then(|start| Ok((start, offset(&replies[1])?))) {
+        let requests =
+            Vec::from_iter(some.iter().flat_map(|one| range_requests(&one.copy, one.leader.epoch)));
+        for (one, replies) in some.iter().zip(link.ask_all(RANGE_VERSIONS, &requests).await?.chunks(2)) {
+            match range_in(replies) {
                 Ok(range) => one.copy.out_of_range(one.offset, range),
                 Err(why) => one.copy.lose_leader(&why),
             }
         }
     }
     Ok(())
+}
+
+/// The requests for the start and the end of a partition, to its leader of this epoch.
+pub fn range_requests(copy: &Copy, epoch: i32) -> [ListOffsetsRequest; 2] {
+    ENDS.map(|at| {
+        let partition = ListOffsetsPartition::default().with_partition_index(copy.partition());
+        let partitions = vec![partition.with_current_leader_epoch(epoch).with_timestamp(at)];
+        let topic = ListOffsetsTopic::default().with_name(TopicName(text(&copy.topic.name)));
+        ListOffsetsRequest::default()
+            .with_replica_id(BrokerId(-1))
+            .with_topics(vec![topic.with_partitions(partitions)])
+    })
+}
+
+/// The start and the end in the replies to [`range_requests`].
+pub fn range_in(replies: &[ListOffsetsResponse]) -> Result<(i64, i64), String> {
+    let offset = |reply: &ListOffsetsResponse| {
+        let found = reply.topics.first().and_then(|topic| topic.partitions.first());
+        let found = found.ok_or("its reply lacks the partition")?;
+        check(found.error_code).map(|()| found.offset)
+    };
+    Ok((offset(&replies[0])?, offset(&replies[1])?))
 }

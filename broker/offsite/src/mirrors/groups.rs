@@ -76,12 +76,7 @@ pub async fn follow(run: Rc<Run>) {
     let mut source = Source::new(&run.shard, &run.mirror);
     let mut before = None;
     for round in (1..).take_while(|_| run.is_current()) {
-        create_logs(&run.shard, GROUPS_TOPIC).await;
-        let all = named(&run.shard, GROUPS_TOPIC).into_iter();
-        let all = all.flat_map(|topic| {
-            (0..topic.partitions).map(move |partition| PartitionId { topic: topic.id, partition })
-        });
-        let logs: BTreeSet<_> = all.filter(|id| !is_elsewhere(&run.shard, *id)).collect_cold();
+        let logs = own_logs(&run).await;
         let (found, mut problems) = read(&run, &mut source, &logs).await;
         let groups_before = before.as_ref().map(|before: &Found| &before.groups);
         problems.extend(store(&run, &found.groups, groups_before).await);
@@ -106,6 +101,16 @@ pub async fn follow(run: Rc<Run>) {
         })
         .await;
     }
+}
+
+/// The logs of groups that this node leads.
+pub async fn own_logs(run: &Run) -> BTreeSet<PartitionId> {
+    create_logs(&run.shard, GROUPS_TOPIC).await;
+    let all = named(&run.shard, GROUPS_TOPIC).into_iter();
+    let all = all.flat_map(|topic| {
+        (0..topic.partitions).map(move |partition| PartitionId { topic: topic.id, partition })
+    });
+    all.filter(|id| !is_elsewhere(&run.shard, *id)).collect_cold()
 }
 
 /// Reads at the source the offsets of the groups that these logs coordinate. Also returns the errors.

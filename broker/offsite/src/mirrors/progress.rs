@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::definition::Cut;
+
 /// What one shard does for one revision of a mirror. Nodes of other releases read it, as JSON.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -12,8 +14,11 @@ pub struct Progress {
     pub partitions: Vec<PartitionProgress>,
     /// The progress of the groups. Only shard 0 has it.
     pub groups: GroupProgress,
+    /// The replicas that a failback has cut: the id of the topic, and the number of the partition. `None`:
+    /// the node has a release without failback.
+    pub cut: Option<Vec<(u64, u32)>>,
     pub problems: Vec<String>,
-    /// Only at the node that ends the mirror: what the promotion waits for.
+    /// Only at the node that ends the mirror: what the promotion or the failback waits for.
     pub waits_for: String,
 }
 
@@ -27,6 +32,8 @@ pub struct PartitionProgress {
     pub end: i64,
     /// The end of the copy before this leader has aborted its open transactions, for a promotion.
     pub copied_end: Option<i64>,
+    /// Where a failback is to cut the log. The later records are in a side file.
+    pub cut: Option<Cut>,
     pub source_end: Option<i64>,
     pub lag_ms: u64,
     pub is_stopped: bool,

@@ -9,6 +9,7 @@ use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::limits::MAX_MIRROR_PROBLEMS;
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_engine::shard::state::Shard;
+use ringlog_replication::cluster::settings::SettingChanges;
 use ringlog_storage::PartitionId;
 
 use super::copy::Copy;
@@ -30,6 +31,7 @@ pub(super) enum Part {
     Settings,
     Acls,
     Groups,
+    Cuts,
 }
 
 /// One revision of a mirror, on one shard.
@@ -39,6 +41,8 @@ pub(super) struct Run {
     /// The partitions that the shard leads, each with the copy of its records.
     pub partitions: RefCell<BTreeMap<PartitionId, Rc<ScheduleCopy>>>,
     pub groups: RefCell<GroupProgress>,
+    /// The replicas that a failback has cut: the id of the topic, and the number of the partition.
+    pub cut: RefCell<Vec<(u64, u32)>>,
     pub waits_for: RefCell<String>,
     problems: RefCell<BTreeMap<Part, Vec<String>>>,
     pub has_ended: Cell<bool>,
@@ -57,6 +61,7 @@ impl Mirrors {
             node: self.shard.node().number,
             partitions: run.partitions.borrow().values().map(|copy| copy.progress()).collect(),
             groups: run.groups.borrow().clone(),
+            cut: Some(run.cut.borrow().clone()),
             problems: run.problems(),
             waits_for: run.waits_for.borrow().clone(),
         };
@@ -71,6 +76,7 @@ impl Run {
             mirror,
             partitions: Default::default(),
             groups: Default::default(),
+            cut: Default::default(),
             waits_for: Default::default(),
             problems: Default::default(),
             has_ended: Default::default(),
@@ -84,6 +90,12 @@ impl Run {
     /// Whether the settings still have this revision. They change a moment before the run ends.
     pub fn is_in_settings(&self) -> bool {
         self.mirror.is_in_settings(&self.shard)
+    }
+
+    /// Makes changes of the settings, unless this revision was replaced.
+    pub async fn change(&self, changes: SettingChanges) -> Result<(), String> {
+        let is_made = self.mirror.change(&self.shard, changes).await.map_err(|error| error.to_string())?;
+        if is_made { Ok(()) } else { Err(String::new()) }
     }
 
     pub fn copies(&self) -> Vec<Rc<Copy>> {

@@ -1,4 +1,5 @@
-//! The part of a mirror that one node does for the cluster: topics, ACLs, and the steps of a promotion.
+//! The part of a mirror that one node does for the cluster: topics, ACLs, and the steps of a promotion or
+//! a failback.
 //!
 //! A promotion has two stages. In the first, everything is still copied, so it can be cancelled. In the
 //! second, nothing is, and the leaders abort open transactions. Only then do the topics accept producers.
@@ -14,20 +15,17 @@ use ringlog_broker_base::limits::{MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::{Alteration, Topic};
 use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, MIRROR_SOURCE};
 use ringlog_broker_control::inside::{ByBroker, Inside};
-use ringlog_broker_engine::ops::owners::named;
-use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_protocol::messages::MirrorStage;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::settings::mirror_key;
 
 use super::definition::Mirror;
-use super::progress::PartitionProgress;
 use super::registry::{Part, Run};
-use super::reports::Reports;
+use super::reports::{GROUPS_ARE_COPIED, Reports};
 use super::source::Source;
 use super::topics::Plan;
-use super::{acls, beginnings, history, tombstones};
+use super::{acls, beginnings, failback, history, tombstones};
 
 /// Runs on shard 0 of each node, and works while that node is the controller.
 pub async fn supervise(run: Rc<Run>) {
@@ -46,6 +44,7 @@ pub async fn supervise(run: Rc<Run>) {
                     .for_each(|part| run.note(part, Vec::new()));
                 Err(String::new())
             }
+            _ if let Some(plan) = &run.mirror.failback => failback::steps::next(&run, plan).await,
             MirrorStage::Ending => end(&run).await,
             MirrorStage::Promoting => promote(&run, &mut source, &mut rounds).await,
             MirrorStage::Running | MirrorStage::Paused => {
@@ -64,7 +63,7 @@ pub async fn supervise(run: Rc<Run>) {
 
 /// Updates topics and ACLs to match the source. The error explains how they differed before this call.
 async fn follow(run: &Run, source: &mut Source) -> Result<(), String> {
-    let plan = Plan::of(&run.shard, &run.mirror, source).await;
+    let plan = Plan::of(&run.shard, &run.mirror, source, None).await;
     let plan =
         plan.inspect_err(|why| run.note(Part::Topics, vec![format!("the source cannot be read: {why}")]))?;
     run.note(Part::Settings, plan.unfollowed.clone());
@@ -91,7 +90,7 @@ async fn promote(
     let earlier = rounds.take();
     follow(run, source).await?;
     let reports = Reports::collect(&run.shard).await;
-    check_partitions(run, &reports, |one| match one.source_end {
+    reports.check_partitions(&run.mirror, &run.topics(), |one| match one.source_end {
         _ if !one.error.is_empty() => Some(one.error.clone()),
         Some(end) if end > one.end => Some(format!("the copy has a lag of {}", end - one.end)),
         _ if !one.is_quiet && !mutant("promote-does-not-wait") => {
@@ -113,41 +112,18 @@ async fn promote(
             .iter()
             .filter(|one| one.groups.round < *first.entry(one.node).or_insert(one.groups.round) + 2)
             .count();
-        if let Some(unsettled) = nodes.iter().map(|one| &one.groups.unsettled).find(|why| !why.is_empty()) {
-            return Err(unsettled.clone());
-        }
-        let logs = named(&run.shard, GROUPS_TOPIC).map(|topic| topic.partitions);
-        if late > 0 || Some(nodes.iter().map(|one| one.groups.logs).sum()) != logs {
-            return Err("the offsets of the groups are being copied".to_owned());
+        reports.check_groups(&run.shard, &run.mirror)?;
+        if late > 0 {
+            return Err(GROUPS_ARE_COPIED.to_owned());
         }
     }
-    change(run, vec![Mirror { stage: MirrorStage::Ending, ..run.mirror.clone() }.stored()]).await
-}
-
-/// Fails for the first partition that has not reported, is not committed, or has another obstacle.
-fn check_partitions(
-    run: &Run,
-    reports: &Reports,
-    obstacle: impl Fn(&PartitionProgress) -> Option<String>,
-) -> Result<(), String> {
-    let reported = reports.partitions(&run.mirror);
-    for topic in run.topics() {
-        for partition in 0..topic.partitions {
-            let why = match reported.get(&(topic.id, partition)) {
-                Some(one) => obstacle(one)
-                    .or_else(|| (!one.is_committed).then(|| "its replicas are storing it".to_owned())),
-                None => Some("its leader has not reported yet".to_owned()),
-            };
-            why.map_or(Ok(()), |why| Err(format!("partition {partition} of topic `{}`: {why}", topic.name)))?;
-        }
-    }
-    Ok(())
+    run.change(vec![Mirror { stage: MirrorStage::Ending, ..run.mirror.clone() }.stored()]).await
 }
 
 /// The second stage of a promotion.
 async fn end(run: &Run) -> Result<(), String> {
     let reports = Reports::collect(&run.shard).await;
-    check_partitions(run, &reports, |one| {
+    reports.check_partitions(&run.mirror, &run.topics(), |one| {
         one.has_open_transaction.then(|| format!("its open transactions are being aborted {}", one.error))
     })?;
     if !run.mirror.is_recorded {
@@ -159,7 +135,7 @@ async fn end(run: &Run) -> Result<(), String> {
         let mut changes =
             history::record(&run.shard, &run.mirror, run.topics().iter().map(offsets).collect());
         changes.push(Mirror { is_recorded: true, ..run.mirror.clone() }.stored());
-        return change(run, changes).await;
+        return run.change(changes).await;
     }
     let changes = [MIRROR_NAME, MIRROR_SOURCE].map(|key| (key.to_owned(), None)).to_vec();
     let released = Vec::from_iter(
@@ -176,14 +152,7 @@ async fn end(run: &Run) -> Result<(), String> {
             keys.extend(settings.under(&prefix).map(|(key, _)| format!("{prefix}{key}")));
         });
     }
-    change(run, keys.into_iter().map(|key| (key, None)).collect()).await?;
+    run.change(keys.into_iter().map(|key| (key, None)).collect()).await?;
     tracing::info!(mirror = run.mirror.name, "a mirror was promoted: its topics accept producers");
     Ok(())
-}
-
-async fn change(run: &Run, changes: Vec<(String, Option<String>)>) -> Result<(), String> {
-    if !run.is_in_settings() {
-        return Err(String::new());
-    }
-    run.shard.decider().change_entries(changes).await.map_err(|error| error.to_string())
 }

@@ -13,7 +13,7 @@ use ringlog_reactor::{boxed, spawn};
 
 use super::definition::Mirror;
 use super::registry::{Mirrors, Run};
-use super::{beginnings, fetcher, groups, supervisor};
+use super::{beginnings, failback, fetcher, groups, supervisor};
 
 impl Mirrors {
     /// Begins and ends mirrors to match the settings, for as long as the node runs.
@@ -48,7 +48,10 @@ fn begin(shard: &Rc<Shard>, mirror: Mirror) -> Rc<Run> {
             spawn(groups::follow(Rc::clone(&run))).detach();
         }
     }
-    if is_home && stage != MirrorStage::Paused {
+    if let Some(plan) = &run.mirror.failback {
+        failback::begin(&run, plan);
+    }
+    if is_home && (stage != MirrorStage::Paused || run.mirror.failback.is_some()) {
         spawn(supervisor::supervise(Rc::clone(&run))).detach();
     }
     run

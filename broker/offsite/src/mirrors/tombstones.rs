@@ -15,6 +15,11 @@ pub fn prefix(mirror: &str) -> String {
     format!("mirror-tombstones.{mirror}/")
 }
 
+/// The key of one such topic.
+pub fn key(mirror: &str, topic: u64) -> String {
+    format!("{}{topic}", prefix(mirror))
+}
+
 /// The ids of the topics of a mirror that may lack tombstones.
 pub fn doubtful(shard: &Shard, mirror: &str) -> Vec<u64> {
     let prefix = prefix(mirror);
@@ -26,7 +31,7 @@ pub fn doubtful(shard: &Shard, mirror: &str) -> Vec<u64> {
 /// Stores that a topic may lack tombstones. Returns false if that has failed. Any core may call this.
 pub async fn note_doubt(shard: &Shard, topic: &Topic) -> bool {
     let Some(mirror) = topic.config.get(MIRROR_NAME) else { return false };
-    let key = format!("{}{}", prefix(mirror), topic.id);
+    let key = key(mirror, topic.id);
     if shard.with_settings(ByBroker, |settings| settings.has(&key)) {
         return true;
     }

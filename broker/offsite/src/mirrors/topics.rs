@@ -3,14 +3,15 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
 
+use ringlog_broker_base::metadata::remote_config::RESTORED_FROM;
 use ringlog_broker_base::metadata::topic::{Alteration, Growth, NewTopic, Topic};
 use ringlog_broker_base::metadata::topic_config::{
     FOLLOWED, MIRROR_NAME, MIRROR_SOURCE, REPLICAS, RETENTION_QUEUES, SettingChange,
 };
+use ringlog_broker_cluster::replica::role::cluster_id;
 use ringlog_broker_control::inside::{ByBroker, Inside};
-use ringlog_broker_engine::ops::backlogs::ends;
+use ringlog_broker_engine::ops::backlogs;
 use ringlog_broker_engine::ops::owners::{has_schedule, named, place};
 use ringlog_broker_engine::ops::topic_settings::{Asker, check_new};
 use ringlog_broker_engine::shard::state::Shard;
@@ -22,11 +23,13 @@ use ringlog_kafka::reply::text;
 use ringlog_protocol::limits::MAX_BATCH_BYTES;
 use ringlog_reactor::cold::ColdCollect;
 use ringlog_reactor::yield_now;
+use ringlog_replication::backlog::Reader;
 use ringlog_storage::PartitionId;
 
-use super::definition::{Mirror, pattern};
+use super::definition::{Mirror, Returning, pattern};
 use super::link::{Link, check};
 use super::source::Source;
+use super::tombstones;
 use super::topic_settings::{Settings, changes, hold_policy, refusal};
 
 /// Kafka's number for the settings of a topic.
@@ -46,6 +49,8 @@ pub struct Plan {
     pub obstacles: Vec<String>,
     /// Messages about the settings that copies may not have. Their records are copied all the same.
     pub unfollowed: Vec<String>,
+    /// The topics that need a failback, if one was asked for.
+    pub returning: Vec<Returning>,
 }
 
 /// Whether the source has another topic with the name of a copy now.
@@ -56,8 +61,14 @@ pub fn is_recreated(copy: &Topic, at_source: Uuid) -> bool {
 }
 
 impl Plan {
-    /// Compares the topics of the source with those here.
-    pub async fn of(shard: &Shard, mirror: &Mirror, source: &mut Source) -> Result<Plan, String> {
+    /// Compares the topics of the source with those here. `failback` asks for a failback of the topics that
+    /// have records and no mirror, and of the mirror's own topics with these ids.
+    pub async fn of(
+        shard: &Shard,
+        mirror: &Mirror,
+        source: &mut Source,
+        failback: Option<&[u64]>,
+    ) -> Result<Plan, String> {
         let found = source.metadata(None).await?;
         let wanted = pattern(&mirror.spec.topics)?;
         let mut plan =
@@ -80,7 +91,7 @@ impl Plan {
                 let found =
                     settings.remove(name_of(topic)).unwrap_or(Err("the source has not answered".to_owned()));
                 let compared = match found {
-                    Ok(found) => plan.compare(shard, mirror, topic, found).await,
+                    Ok(found) => plan.compare(shard, mirror, topic, found, failback).await,
                     Err(why) => Err(format!("its settings cannot be read: {why}")),
                 };
                 plan.obstacles.extend(
@@ -98,6 +109,7 @@ impl Plan {
         mirror: &Mirror,
         topic: &MetadataResponseTopic,
         mut wanted: Settings,
+        failback: Option<&[u64]>,
     ) -> Result<(), String> {
         let name = name_of(topic).to_owned();
         let partitions = topic.partitions.len() as u32;
@@ -109,9 +121,9 @@ impl Plan {
         if origin == shard.node().cluster {
             return Err("at the source it is a mirror of this cluster; promote that mirror first".to_owned());
         }
-        let marks =
-            [(MIRROR_NAME, mirror.name.clone()), (MIRROR_SOURCE, format!("{origin}/{}", topic.topic_id))];
-        let marks = marks.map(|(key, value)| (key.to_owned(), value));
+        let source = format!("{origin}/{}", topic.topic_id);
+        let marks = [(MIRROR_NAME, &mirror.name), (MIRROR_SOURCE, &source)];
+        let marks = marks.map(|(key, value)| (key.to_owned(), value.clone()));
         keep_copied_queues(&mut wanted, mirror)?;
         wanted.extend(mirror.spec.settings.iter().cloned());
         let Some(here) = named(shard, &name) else {
@@ -120,6 +132,18 @@ impl Plan {
             self.create.push(checked(shard, NewTopic { name, partitions, config, nodes: Vec::new() })?);
             return Ok(());
         };
+        let is_named = failback.is_some_and(|own| own.contains(&here.id));
+        if (is_named || !mirror.has(&here))
+            && let Some(offsets) =
+                used_offsets(shard, mirror, &here, partitions).await?.or(is_named.then_some(0))
+        {
+            failback.ok_or_else(|| format!(
+                "it exists here, and has records at {offsets} offsets; --failback keeps those that the source has too, and moves the others into side files. Or leave it out of --topics"
+            ))?;
+            let is_whole = tombstones::doubtful(shard, &mirror.name).contains(&here.id);
+            self.returning.push(Returning { id: here.id, source, is_whole, cuts: Vec::new() });
+            return Ok(());
+        }
         if is_recreated(&here, topic.topic_id) && mirror.has(&here) {
             // The copies of the partitions stop, and report why. The new settings could remove the old
             // records.
@@ -130,7 +154,6 @@ impl Plan {
             self.allowed_changes(shard, mirror, &here, wanted).await
         } else {
             // The object store has no record of an unused topic, so it is checked like a new one.
-            check_unused(shard, &here, partitions).await?;
             wanted.extend(marks);
             let new = NewTopic { name: name.clone(), partitions, config: wanted, nodes: Vec::new() };
             changes(&here.config, &checked(shard, new)?.config, mirror)
@@ -217,31 +240,45 @@ fn name_of(topic: &MetadataResponseTopic) -> &str {
     topic.name.as_ref().map_or("", |name| name.as_str())
 }
 
-/// Checks that the mirror can take over an existing topic: the topic must never have had a record.
-async fn check_unused(shard: &Shard, here: &Arc<Topic>, partitions: u32) -> Result<(), String> {
-    if let Some(other) = here.config.get(MIRROR_NAME) {
+/// Checks that a mirror can continue a topic that exists here. Returns how many offsets its logs have, or
+/// `None` if it has never had a record.
+async fn used_offsets(
+    shard: &Shard,
+    mirror: &Mirror,
+    here: &Topic,
+    partitions: u32,
+) -> Result<Option<i64>, String> {
+    if let Some(other) = here.config.get(MIRROR_NAME).filter(|_| !mirror.has(here)) {
         return Err(format!("mirror `{other}` writes to it"));
     }
-    let found = ends(
-        ByBroker,
-        shard,
-        (0..here.partitions).map(|partition| PartitionId { topic: here.id, partition }),
-    )
-    .await;
+    if here.config.contains_key(RESTORED_FROM) {
+        return Err("it is being restored here".to_owned());
+    }
+    let reader = |partition| Reader {
+        partition: cluster_id(PartitionId { topic: here.id, partition }),
+        offset: 0,
+        known: None,
+    };
+    let found =
+        backlogs::find(ByBroker, shard.cores(), (0..here.partitions).map(reader)).await.unwrap_or_default();
+    if found.len() < here.partitions as usize {
+        return Err("it exists here, and not all its leaders answer".to_owned());
+    }
+    let offsets: i64 = found.values().map(|one| (one.high_watermark - one.next).max(0)).sum();
     let (core, first) = place(shard, here, 0).map_err(|error| error.to_string())?;
     let is_scheduled =
         shard.cores().call(core, async move |there: Rc<Shard>| has_schedule(&there, first)).await;
-    let why = match found.values().any(|end| *end > 0) {
-        true => "it exists here, and has records",
+    let why = if is_scheduled != Some(false) {
         // The offsets of these scheduled records would be confused with those at the source.
-        false if is_scheduled != Some(false) => "it exists here, and may have scheduled records",
-        false if here.partitions > partitions => "it exists here, with more partitions",
-        false if found.len() < here.partitions as usize => {
-            return Err("it exists here, and not all its leaders answer".to_owned());
-        }
-        false => return Ok(()),
+        "and may have scheduled records"
+    } else if here.partitions > partitions {
+        "with more partitions"
+    } else {
+        return Ok(found.values().any(|one| one.high_watermark > 0).then_some(offsets));
     };
-    Err(format!("{why}; delete it, or leave it out of --topics"))
+    Err(format!(
+        "it exists here, {why}; leave it out of --topics. Deleting it drops up to {offsets} records and all scheduled ones, which the source may lack"
+    ))
 }
 
 /// The settings that a mirror takes, by the name of the topic.

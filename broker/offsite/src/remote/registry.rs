@@ -94,6 +94,8 @@ pub(super) struct Link {
 pub(super) struct Leadership {
     pub log: Rc<Partition>,
     pub epoch: i32,
+    /// The last cut of the log. A failback cuts a log without a new epoch.
+    last_cut: u64,
     /// Identifies the blocks of this leadership in the journals.
     pub writer: u64,
     /// Since when the log has had records that are in no segment.
@@ -396,9 +398,7 @@ impl Link {
     /// The state of a log that this node leads.
     pub fn leadership(&self, log: &Rc<Partition>) -> Rc<Leadership> {
         let mut all = self.leaderships.borrow_mut();
-        let known = all
-            .get(&log.id())
-            .filter(|known| Rc::ptr_eq(&known.log, log) && known.epoch == log.leader_epoch());
+        let known = all.get(&log.id()).filter(|known| known.is_for(log));
         known.cloned().unwrap_or_else(|| {
             let epoch = log.leader_epoch();
             let writer = random_u64();
@@ -406,6 +406,7 @@ impl Link {
             let new = Leadership {
                 log: Rc::clone(log),
                 epoch,
+                last_cut: log.last_cut(),
                 writer,
                 waiting_since,
                 due_since: Default::default(),
@@ -429,8 +430,11 @@ impl Link {
 impl Leadership {
     /// Whether this node still leads the log in this epoch.
     pub fn is_current(&self, shard: &Shard) -> bool {
-        led(ByBroker, shard, self.log.id())
-            .is_ok_and(|log| Rc::ptr_eq(&log, &self.log) && log.leader_epoch() == self.epoch)
+        led(ByBroker, shard, self.log.id()).is_ok_and(|log| self.is_for(&log))
+    }
+
+    fn is_for(&self, log: &Rc<Partition>) -> bool {
+        Rc::ptr_eq(log, &self.log) && log.leader_epoch() == self.epoch && log.last_cut() == self.last_cut
     }
 }
 

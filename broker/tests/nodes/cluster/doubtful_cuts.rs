@@ -7,7 +7,7 @@ use super::*;
 
 impl Machines {
     /// Kills a node, and returns the offsets of the batches in its side files of the topic `orders`.
-    async fn kept_aside(&self, node: u32) -> Vec<i64> {
+    pub(super) async fn kept_aside(&self, node: u32) -> Vec<i64> {
         self.kill(node);
         let files = self.hosts[&node].disk().files();
         self.run_on(node, async move {

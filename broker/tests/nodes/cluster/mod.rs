@@ -5,6 +5,7 @@ mod compaction;
 mod damaged_log;
 mod doubtful_cuts;
 mod emptied;
+mod failback;
 mod folders;
 mod followed;
 mod full_disks;

@@ -2,7 +2,8 @@
 
 use ringlog_client::MirrorAction;
 
-use super::super::mirrors::{Sides, alter};
+use super::super::failback::{cut, failback_from, failed_back, part};
+use super::super::mirrors::{SOURCE, Sides, alter};
 use super::*;
 
 async fn write(client: &Client, numbers: Range<u32>) {
@@ -63,4 +64,37 @@ fn a_copy_in_the_store_is_not_compacted_with_its_source_and_says_so() {
         sleep(SECOND).await;
         assert_eq!(setting("orders", "cleanup.policy").await.as_deref(), Some("compact"));
     });
+}
+
+#[test]
+fn a_failback_moves_records_of_the_store_into_a_side_file_and_changes_no_restore_point() {
+    // The rest reaches into the segments that only the store has, or is only in journals.
+    for (common, rest) in [(20, 60), (40, 3)] {
+        run(2, &["log cut for a failback"], async |machines| {
+            let site = Site::start(machines, 100).await;
+            let sides = Sides::beside(machines, 1).await;
+            write(&sides.source, 0..common).await;
+            sides.create_with(TIERED).await;
+            part(&sides).await;
+            write(&site.client, 100..100 + rest).await;
+            site.wait_for_remote("orders", common + rest - 2 * PER_SEGMENT).await;
+            let before = site.point().await;
+            write(&sides.source, 200..270).await;
+            sides.change(MirrorAction::Create(failback_from(SOURCE))).await;
+            assert_eq!(failed_back(&site.client).await, [cut(common.into(), rest)]);
+            sides.caught_up().await;
+            site.wait_for_remote("orders", common + 2 * PER_SEGMENT).await;
+            let after = site.point().await;
+            site.restore_as("orders", "before", Some(before)).await;
+            site.restore_as("orders", "after", Some(after)).await;
+            let new = Vec::from_iter((0..common).chain(200..270));
+            assert_eq!(numbers(&site.read("orders").await), new);
+            assert_eq!(numbers(&site.read("after").await), new);
+            assert_eq!(
+                numbers(&site.read("before").await),
+                Vec::from_iter((0..common).chain(100..100 + rest))
+            );
+            assert_eq!(machines.kept_aside(2).await, Vec::from_iter((common..common + rest).map(i64::from)));
+        });
+    }
 }
