@@ -25,6 +25,7 @@ use super::history::{self, HISTORY};
 use super::progress::PartitionProgress;
 use super::reports::Reports;
 use super::source::Source;
+use super::supervisor::record_beginnings;
 use super::topics::Plan;
 use super::{beginnings, tombstones};
 
@@ -180,7 +181,7 @@ async fn next_revision(
             ("alter", tried(shard, Mirror { spec, ..known.clone() }, false).await?)
         }
         (MirrorAction::Pause, Some(known)) => {
-            beginnings::record(shard, known).await;
+            record_beginnings(shard, known).await;
             ("pause", at(MirrorStage::Paused, known))
         }
         (MirrorAction::Resume, Some(known)) => ("resume", at(MirrorStage::Running, known)),

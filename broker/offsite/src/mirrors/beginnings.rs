@@ -2,20 +2,16 @@
 //! without a record does not show whether that has happened.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
-use ringlog_broker_base::limits::MIRROR_RETRY_AFTER;
 use ringlog_broker_base::metadata::topic::Topic;
 use ringlog_broker_base::metadata::topic_config::MIRROR_NAME;
-use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_broker_control::inside::ByBroker;
 use ringlog_broker_engine::shard::entries::{Entry, Keys, Table};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::cold::ColdSort;
-use ringlog_reactor::{sleep, wall_clock_ms};
+use ringlog_reactor::wall_clock_ms;
 use serde::{Deserialize, Serialize};
-
-use super::definition::Mirror;
-use super::registry::Run;
-use super::reports::Reports;
 
 const PREFIX: &str = "mirror-begun.";
 
@@ -51,6 +47,23 @@ impl Beginnings {
         Some((self.0[at].1, self.0[at].2))
     }
 
+    /// Whether all partitions of a topic have begun.
+    pub fn has(&self, topic: &Topic) -> bool {
+        self.find(topic.id).is_some_and(|(count, _)| count == topic.partitions)
+    }
+
+    /// The entry for these topics, with the further partitions that have begun.
+    pub fn updated(&self, topics: &[Arc<Topic>], has_begun: &dyn Fn(u64, u32) -> bool) -> Beginnings {
+        let mut next = Vec::new();
+        for topic in topics {
+            let (before, begun_ms) = self.find(topic.id).unwrap_or((0, wall_clock_ms()));
+            let more = (before..topic.partitions).take_while(|number| has_begun(topic.id, *number)).count();
+            next.extend(Some((topic.id, before + more as u32, begun_ms)).filter(|(_, count, _)| *count > 0));
+        }
+        next.sort_cold_by_key(|(id, ..)| *id);
+        Beginnings(next)
+    }
+
     /// Lets the copy of a topic begin again.
     pub fn forget(&mut self, topic: u64) {
         self.0.retain(|(id, ..)| *id != topic);
@@ -66,38 +79,4 @@ impl Beginnings {
 pub fn begun_ms(shard: &Shard, topic: &Topic, partition: u32) -> Option<i64> {
     let (partitions, begun_ms) = Beginnings::of(shard, topic.config.get(MIRROR_NAME)?)?.find(topic.id)?;
     (partition < partitions).then_some(begun_ms)
-}
-
-/// Runs on shard 0 of each node, and works while that node is the controller.
-pub async fn follow(run: Rc<Run>) {
-    while run.is_current() {
-        if run.shard.decider().is_controller() {
-            record(&run.shard, &run.mirror).await;
-        }
-        sleep(MIRROR_RETRY_AFTER).await;
-    }
-}
-
-/// Stores the topics whose copies have all begun. The nodes are asked only if some topic is not stored yet.
-pub async fn record(shard: &Shard, mirror: &Mirror) {
-    let Some(known) = Beginnings::of(shard, &mirror.name) else { return };
-    let mut topics = mirror.topics(shard);
-    if topics.iter().all(|topic| known.find(topic.id).is_some_and(|(count, _)| count == topic.partitions)) {
-        return;
-    }
-    let reports = Reports::collect(shard).await;
-    let reported = reports.partitions(mirror);
-    let mut next = Beginnings::default();
-    topics.sort_cold_by_key(|topic| topic.id);
-    for topic in topics {
-        let has_begun = |number: &u32| reported.get(&(topic.id, *number)).is_some_and(|one| one.has_begun);
-        let (before, begun_ms) = known.find(topic.id).unwrap_or((0, wall_clock_ms()));
-        let count = before + (before..topic.partitions).take_while(has_begun).count() as u32;
-        if count > 0 {
-            next.0.push((topic.id, count, begun_ms));
-        }
-    }
-    if next != *known && mirror.is_in_settings(shard) {
-        let _next_round_tries_again = shard.decider().change_entries(vec![next.stored(&mirror.name)]).await;
-    }
 }

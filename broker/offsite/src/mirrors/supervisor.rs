@@ -15,17 +15,19 @@ use ringlog_broker_base::limits::{MIRROR_LOOKS_EVERY, MIRROR_RETRY_AFTER};
 use ringlog_broker_base::metadata::topic::{Alteration, Topic};
 use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, MIRROR_SOURCE};
 use ringlog_broker_control::inside::{ByBroker, Inside};
+use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::MirrorStage;
 use ringlog_reactor::marks::mutant;
 use ringlog_reactor::sleep;
 use ringlog_replication::cluster::settings::mirror_key;
 
+use super::beginnings::{self, Beginnings};
 use super::definition::Mirror;
 use super::registry::{Part, Run};
 use super::reports::{GROUPS_ARE_COPIED, Reports};
 use super::source::Source;
 use super::topics::Plan;
-use super::{acls, beginnings, failback, history, tombstones};
+use super::{acls, failback, history, tombstones};
 
 /// Runs on shard 0 of each node, and works while that node is the controller.
 pub async fn supervise(run: Rc<Run>) {
@@ -58,6 +60,30 @@ pub async fn supervise(run: Rc<Run>) {
             MIRROR_RETRY_AFTER / 2
         })
         .await;
+    }
+}
+
+/// Stores the copies that have begun, more often than [`supervise`] asks the source.
+pub async fn follow_beginnings(run: Rc<Run>) {
+    while run.is_current() {
+        if run.shard.decider().is_controller() {
+            record_beginnings(&run.shard, &run.mirror).await;
+        }
+        sleep(MIRROR_RETRY_AFTER).await;
+    }
+}
+
+/// Stores the copies that have begun. The nodes are asked only if some topic is not stored yet.
+pub async fn record_beginnings(shard: &Shard, mirror: &Mirror) {
+    let topics = mirror.topics(shard);
+    let known = Beginnings::of(shard, &mirror.name);
+    let Some(known) = known.filter(|known| !topics.iter().all(|topic| known.has(topic))) else { return };
+    let reports = Reports::collect(shard).await;
+    let reported = reports.partitions(mirror);
+    let next = known
+        .updated(&topics, &|topic, number| reported.get(&(topic, number)).is_some_and(|one| one.has_begun));
+    if next != *known {
+        let _next_round_tries_again = mirror.change(shard, vec![next.stored(&mirror.name)]).await;
     }
 }
 

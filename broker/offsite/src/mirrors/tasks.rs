@@ -13,7 +13,7 @@ use ringlog_reactor::{boxed, spawn};
 
 use super::definition::Mirror;
 use super::registry::{Mirrors, Run};
-use super::{beginnings, failback, fetcher, groups, supervisor};
+use super::{failback, fetcher, groups, supervisor};
 
 impl Mirrors {
     /// Begins and ends mirrors to match the settings, for as long as the node runs.
@@ -42,7 +42,7 @@ fn begin(shard: &Rc<Shard>, mirror: Mirror) -> Rc<Run> {
     if matches!(stage, MirrorStage::Running | MirrorStage::Promoting) {
         spawn(fetcher::find_leaders(Rc::clone(&run))).detach();
         if is_home {
-            spawn(beginnings::follow(Rc::clone(&run))).detach();
+            spawn(supervisor::follow_beginnings(Rc::clone(&run))).detach();
         }
         if is_home && !run.mirror.spec.groups.is_empty() {
             spawn(groups::follow(Rc::clone(&run))).detach();
