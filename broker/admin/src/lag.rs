@@ -17,6 +17,7 @@ use ringlog_broker_engine::coordinators::groups::group::Group;
 use ringlog_broker_engine::coordinators::registry::Coordinators;
 use ringlog_broker_engine::ops::backlogs;
 use ringlog_broker_engine::ops::owners::{locate, logs_on};
+use ringlog_broker_engine::ops::restored::check_restored;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::GROUPS_TOPIC;
 use ringlog_reactor::cold::{ColdCollect, ColdSort};
@@ -162,15 +163,18 @@ async fn copy_groups(coordinators: Rc<Coordinators<GroupCoordinator>>) -> Vec<Co
 
 fn copy(shard: &Shard, name: &str, group: &Group) -> Committed {
     let offsets = group.offsets.iter().filter(|(_, committed)| committed.offset >= 0);
-    let offsets = offsets.filter_map(|((topic, partition), committed)| {
-        locate(shard, topic, *partition).ok().map(|(_, id)| (id, committed.offset))
-    });
+    // The end of a log says nothing about a lag until its restore is complete.
+    let find = |topic: &str, partition: i32| {
+        check_restored(shard, topic).and_then(|()| locate(shard, topic, partition)).ok().map(|(_, id)| id)
+    };
+    let offsets = offsets
+        .filter_map(|((topic, partition), committed)| Some((find(topic, *partition)?, committed.offset)));
     let mut offsets = Vec::from_iter(offsets);
     let is_new = offsets.is_empty();
     if is_new {
         let members = group.describe(&shard.topics().borrow()).members;
         for (topic, partitions) in members.iter().flat_map(|member| &member.partitions) {
-            offsets.extend(partitions.iter().filter_map(|one| Some((locate(shard, topic, *one).ok()?.1, 0))));
+            offsets.extend(partitions.iter().filter_map(|one| Some((find(topic, *one)?, 0))));
         }
     }
     let (name, (members, epoch)) = (&name[..name.floor_char_boundary(NAME_BYTES)], group.size_and_epoch());

@@ -64,6 +64,7 @@ const CODES: &[(ErrorKind, ErrorCode, Code)] = &[
     (ErrorKind::TooManyTransactions, ErrorCode::Overloaded, Code::PolicyViolation),
     (ErrorKind::RemoteUnavailable, ErrorCode::Overloaded, Code::KafkaStorageError),
     (ErrorKind::Mirrored, ErrorCode::InvalidConfig, Code::PolicyViolation),
+    (ErrorKind::Restoring, ErrorCode::NotLeader, Code::CoordinatorLoadInProgress),
     (ErrorKind::ReplacedProducer, ErrorCode::FencedProducer, Code::ProducerFenced),
     (ErrorKind::OtherProducer, ErrorCode::FencedProducer, Code::InvalidProducerIdMapping),
     (ErrorKind::FencedCoordinator, ErrorCode::Internal, Code::TransactionCoordinatorFenced),

@@ -24,6 +24,7 @@ use crate::ops::access::{Allowed, check, may};
 use crate::ops::error::{ErrorKind, HasKind};
 use crate::ops::owners::locate;
 use crate::ops::permissions::to;
+use crate::ops::restored::{check_restored, check_unknown};
 use crate::shard::state::Shard;
 
 /// A partition for which a client may commit.
@@ -41,7 +42,7 @@ pub type Found = (i32, Result<Option<Committed>, ErrorKind>);
 /// The next offset that a group reads from a partition, with its leader epoch and the client's metadata.
 ///
 /// # Errors
-/// If the partition does not exist, or the metadata is too long.
+/// If the partition does not exist or is being restored, or the metadata is too long.
 pub fn new_offset<'a>(
     shard: &Shard,
     (topic, partition): (Allowed<to::CommitOffset, &'a str>, i32),
@@ -49,6 +50,7 @@ pub fn new_offset<'a>(
     metadata: &'a str,
 ) -> Result<Offset<'a>, ErrorKind> {
     let (_, id) = locate(shard, *topic, partition)?;
+    check_restored(shard, *topic)?;
     if metadata.len() > MAX_METADATA_BYTES {
         return Err(ErrorKind::LongMetadata);
     }
@@ -171,6 +173,8 @@ pub async fn delete(
     places: &[(&str, i32)],
 ) -> Result<Vec<Result<(), ErrorKind>>, ErrorKind> {
     let shard = coordinator.shard();
+    let mut visible = places.iter().filter(|(topic, _)| may::<to::DescribeTopic>(shard, caller, topic));
+    visible.try_for_each(|(topic, _)| check_restored(shard, topic))?;
     let check_one = |group: &Group, &(topic, partition): &(&str, i32)| {
         check::<to::CommitOffset, _>(shard, caller, topic).map_err(|denied| denied.kind())?;
         let (_, id) = locate(shard, topic, partition)?;
@@ -205,7 +209,7 @@ pub fn has_none(
 /// A topic that the client may not describe has an error if the client has named it, and is left out if not.
 ///
 /// # Errors
-/// If the client is not that member.
+/// If the client is not that member, or a restore may still change the answer.
 #[boxed]
 pub async fn read(
     shard: &Shard,
@@ -216,7 +220,17 @@ pub async fn read(
     is_stable: bool,
 ) -> Result<ByTopic<Found>, ErrorKind> {
     let is_named = wanted.is_some();
+    let names = wanted.iter().flatten().map(|(topic, _)| topic);
+    let visible = Vec::from_iter(names.filter(|one| may::<to::DescribeTopic>(shard, caller, one)).cloned());
     let read = async move |groups: Rc<GroupCoordinator>, name: Allowed<_, String>| {
+        if is_named {
+            check_unknown(groups.shard(), visible.clone()).await?;
+            // A coordinator that was replaced during that wait has forgotten its groups.
+            groups.log().is_current().then_some(()).ok_or(ErrorKind::NotCoordinator)?;
+            visible.iter().try_for_each(|topic| check_restored(groups.shard(), topic))?;
+        } else {
+            groups.check_restored(&name)?;
+        }
         read_here(&groups, &name, wanted, member.as_ref(), is_stable)
     };
     let mut all = ask(shard, group, read).await?;

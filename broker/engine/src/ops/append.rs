@@ -16,6 +16,7 @@ use super::partitions::AllowedPartition;
 use super::permissions::to;
 use super::produce::{
     Batch, Checks, Produce, ProduceError, Produced, check_topic, end_transaction, produce_anywhere,
+    refusal_of_imported,
 };
 use super::record_checks::check_on_worker;
 use crate::shard::acks::{AckError, AckSink};
@@ -174,7 +175,7 @@ async fn append_in_epoch(
             return Err(NotAdmitted::NotLeader.into());
         }
         if partition.config().is_imported {
-            return Err(ProduceError::Mirrored);
+            return Err(refusal_of_imported(partition));
         }
         let args = Produce {
             ack,

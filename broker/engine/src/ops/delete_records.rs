@@ -76,6 +76,9 @@ async fn delete_here(shard: Rc<Shard>, wanted: Vec<Wanted>) -> Vec<Result<i64, E
 /// Finds the partition, and checks its new start offset.
 fn new_start(shard: &Shard, (id, before): Wanted) -> Result<(Rc<Partition>, i64), ErrorKind> {
     let partition = led(ByBroker, shard, *id)?;
+    if partition.config().is_restoring {
+        return Err(ErrorKind::NotLeader);
+    }
     if shard.topics().borrow().find(id.topic).is_some_and(|topic| is_only_compacted(&topic.config)) {
         return Err(ErrorKind::OnlyCompacted);
     }

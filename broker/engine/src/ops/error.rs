@@ -34,6 +34,7 @@ kinds! {
     InvalidConfig = "a setting is unknown, or its value is invalid";
     RemoteUnavailable = "the records are in the object store, which cannot be read now";
     Mirrored = "a mirror writes to this topic; `ringlog mirror promote` ends that";
+    Restoring = "a topic is being restored; try again later, and see `ringlog remote status`";
     OnlyCompacted = "the topic is only compacted, so its records cannot be deleted by their offset";
     InvalidClusterChange = "the cluster cannot be changed like this now";
     NoQuorum = "a majority of the nodes does not answer; try again later";

@@ -30,6 +30,7 @@ pub mod producers;
 pub mod read;
 pub mod record_checks;
 pub mod replicas;
+pub mod restored;
 pub mod schema_ids;
 pub mod seek;
 pub mod state_log;

@@ -217,9 +217,16 @@ impl Batch<'_> {
 pub fn check_topic(shard: &Shard, partition: &LedPartition) -> Result<(), ProduceError> {
     match shard.topics().borrow().is_internal(partition.id().topic) {
         true => Err(ProduceError::Internal),
-        false if partition.config().is_imported => Err(ProduceError::Mirrored),
+        false if partition.config().is_imported => Err(refusal_of_imported(partition.log())),
         false => Ok(()),
     }
+}
+
+/// The error for a log that a mirror or a restore writes to. A producer may have opened the empty topic that
+/// a restore has taken over, and must try again.
+#[cold]
+pub(super) fn refusal_of_imported(partition: &Partition) -> ProduceError {
+    if partition.config().is_restoring { NotAdmitted::NotLeader.into() } else { ProduceError::Mirrored }
 }
 
 /// Refuses a log that cannot be a part of a transaction.

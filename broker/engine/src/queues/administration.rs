@@ -25,6 +25,7 @@ use crate::ops::entries::catch_up;
 use crate::ops::error::{ErrorKind, TopicError};
 use crate::ops::owners::{log_of, named};
 use crate::ops::permissions::{Action, to};
+use crate::ops::restored::{check_restored, is_restoring};
 use crate::shard::state::Shard;
 
 /// Gives a group a queue on a topic, unless it has one. When this returns, its start in each partition is on
@@ -42,6 +43,8 @@ pub async fn create(
     let is_new = !topics_of(shard, *group).contains(&id);
     if is_new {
         check_name(*group)?;
+        // The restore may be about to add this queue, with the settings of its group.
+        check_restored(shard, &topic.name)?;
         refuse_consumer_group(shard, group).await?;
         Throttle::new(shard.security(), Arc::clone(caller)).take(Rate::Mutations, 1).await;
         change(shard, *group, move |home, group| {
@@ -217,6 +220,7 @@ pub async fn delete_queue(
 async fn remove(shard: &Shard, caller: &Caller, group: &str, topic: Option<u64>) -> Result<(), QueueError> {
     known(shard, group)?;
     let topics = topic.map_or_else(|| topics_of(shard, group), |topic| vec![topic]);
+    refuse_restoring(shard, &topics)?;
     refuse_workers(shard, group, &topics).await?;
     change(shard, group, move |_, group| {
         match topic {
@@ -228,6 +232,13 @@ async fn remove(shard: &Shard, caller: &Caller, group: &str, topic: Option<u64>)
     .await?;
     shard.security().audit.changed(caller, "delete", Resource::group(group));
     Ok(())
+}
+
+/// Refuses the topics with these ids if one of them is being restored.
+pub(super) fn refuse_restoring(shard: &Shard, topics: &[u64]) -> Result<(), ErrorKind> {
+    let table = shard.topics().borrow();
+    let is_closed = topics.iter().filter_map(|id| table.find(*id)).any(|topic| is_restoring(topic));
+    if is_closed { Err(ErrorKind::Restoring) } else { Ok(()) }
 }
 
 async fn refuse_workers(shard: &Shard, group: &str, topics: &[u64]) -> Result<(), QueueError> {
@@ -248,6 +259,7 @@ pub(super) async fn topic_with_queue(
     topic: &str,
 ) -> Result<Arc<Topic>, QueueError> {
     catch_up(shard).await;
+    check_restored(shard, topic)?;
     let found = named(shard, topic).filter(|topic| topics_of(shard, group).contains(&topic.id));
     let words = || format!("`{}` has no queue on `{}`", group.escape_debug(), topic.escape_debug());
     found.ok_or_else(|| QueueError(ErrorKind::UnknownTopic, words()))

@@ -24,6 +24,7 @@ use crate::ops::access::Allowed;
 use crate::ops::error::{ErrorKind, TopicError};
 use crate::ops::owners::named;
 use crate::ops::permissions::to;
+use crate::ops::restored::check_restored;
 use crate::shard::state::Shard;
 
 /// Whether the topic with this name and id has the queue of the group with that name.
@@ -43,6 +44,7 @@ pub async fn create(
 ) -> Result<(), QueueError> {
     let topic = Arc::clone(&group);
     if !topics_of(shard, &topic.name).contains(&topic.id) {
+        check_restored(shard, &topic.name)?;
         refuse_consumer_group(shard, group.by_name()).await?;
     }
     change(shard, &group.name, move |home, group| {

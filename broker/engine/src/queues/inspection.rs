@@ -9,14 +9,16 @@ use ringlog_queue::{Counts, Totals};
 use ringlog_reactor::boxed;
 use ringlog_reactor::cold::ColdSort;
 
-use super::administration::{known, topics_of};
+use super::administration::{known, refuse_restoring, topics_of};
 use super::error::QueueError;
 use super::registry::Queues;
 pub use super::requests::Described;
 use super::requests::{self, Done, Task, everywhere, unless_offline};
 use crate::ops::access::{Allowed, may};
 use crate::ops::entries::catch_up;
+use crate::ops::error::ErrorKind;
 use crate::ops::permissions::to;
+use crate::ops::restored::check_restored;
 use crate::shard::state::Shard;
 
 /// A queue in one partition, for metrics.
@@ -55,6 +57,21 @@ pub fn list(shard: &Shard, caller: &Caller) -> Vec<String> {
         .map(|(name, _)| name.to_string())
         .filter(|name| may::<to::ListGroup>(shard, caller, name))
         .collect()
+}
+
+/// Refuses these topics, or else those with a queue of the group, while one of them is being restored. This
+/// is for protocols that cannot say why a queue has no start.
+#[boxed]
+pub async fn check_starts(
+    shard: &Shard,
+    group: Allowed<to::DescribeGroup, &str>,
+    topics: Option<Vec<Allowed<to::DescribeTopic, String>>>,
+) -> Result<(), ErrorKind> {
+    catch_up(shard).await;
+    match topics {
+        Some(topics) => topics.iter().try_for_each(|topic| check_restored(shard, topic)),
+        None => refuse_restoring(shard, &topics_of(shard, *group)),
+    }
 }
 
 /// The queues of a group in the partitions of the topics that the client may see.

@@ -65,6 +65,7 @@ pub fn code_of(kind: ErrorKind) -> Code {
         StorageFailed | Quarantined | RemoteUnavailable => Code::KafkaStorageError,
         NotCoordinator => Code::NotCoordinator,
         CoordinatorNotAvailable => Code::CoordinatorNotAvailable,
+        Restoring => Code::CoordinatorLoadInProgress,
         InvalidGroupId => Code::InvalidGroupId,
         UnknownGroup | IsQueue => Code::GroupIdNotFound,
         GroupInUse => Code::NonEmptyGroup,

@@ -4,6 +4,7 @@
 use ringlog_broker_engine::coordinators::groups::administration;
 use ringlog_broker_engine::coordinators::groups::described::{Described, Listed};
 use ringlog_broker_engine::coordinators::offsets::{self, ByTopic, Found};
+use ringlog_broker_engine::ops::error::ErrorKind;
 use ringlog_broker_kafka_connection::authorized_operations::allowed_on_group;
 use ringlog_broker_kafka_connection::client::Call;
 use ringlog_broker_kafka_connection::errors::{code_of, number, refused};
@@ -87,13 +88,9 @@ pub async fn fetch_offsets(call: &Call, asked: OffsetFetchRequest) -> OffsetFetc
         let response = OffsetFetchResponseGroup::default().with_group_id(group.clone());
         found.push(match read.await {
             Ok(all) => response.with_topics(all.into_iter().map(describe_offsets).collect()),
-            // Old clients look for errors only in the partitions, so they are listed for them.
             Err(error) => {
-                let nothing = |(topic, partitions): (String, Vec<i32>)| {
-                    describe_offsets((topic, partitions.into_iter().map(|one| (one, Ok(None))).collect()))
-                };
-                let topics = topics.into_iter().flatten().filter(|_| call.version < 2).map(nothing);
-                response.with_error_code(number(Some(error))).with_topics(topics.collect())
+                let listed = refused_partitions(topics.unwrap_or_default(), error, call.version);
+                response.with_error_code(number(Some(error))).with_topics(listed)
             }
         });
     }
@@ -101,6 +98,23 @@ pub async fn fetch_offsets(call: &Call, asked: OffsetFetchRequest) -> OffsetFetc
         true => OffsetFetchResponse::default().with_groups(found),
         false => as_one_group(found.pop().expect("one group was asked for"), call.version),
     }
+}
+
+/// The partitions in the reply for a group that has an error.
+fn refused_partitions(asked: ByTopic<i32>, error: Code, version: i16) -> Vec<OffsetFetchResponseTopics> {
+    let each = match error {
+        // Old clients look for errors only in the partitions, so they are listed for them.
+        _ if version < 2 => Ok(None),
+        // librdkafka repeats the request only while its assignment stays the same. After a change, it asks
+        // again for partitions with this error, and never reads the others. With `UnstableOffsets`, it would
+        // take them for partitions without an offset.
+        Code::CoordinatorLoadInProgress if version >= 9 => Err(ErrorKind::StaleMember),
+        _ => return Vec::new(),
+    };
+    let of_topic = |(topic, partitions): (String, Vec<i32>)| {
+        describe_offsets((topic, partitions.into_iter().map(|one| (one, each.clone())).collect()))
+    };
+    asked.into_iter().map(of_topic).collect()
 }
 
 fn as_one_group(found: OffsetFetchResponseGroup, version: i16) -> OffsetFetchResponse {

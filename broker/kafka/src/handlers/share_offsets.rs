@@ -54,11 +54,15 @@ async fn offsets_of(
     call: &Call,
     asked: &DescribeShareGroupOffsetsRequestGroup,
 ) -> Result<Vec<(String, Uuid, Vec<PartitionOffsets>)>, Code> {
-    let all =
-        match inspection::describe(call.shard(), &call.caller, call.check(asked.group_id.as_str())?).await {
-            Err(error) if error.kind() == ErrorKind::UnknownGroup => Vec::new(),
-            all => all.map_err(|error| code_of(error.kind()))?,
-        };
+    let group = call.check(asked.group_id.as_str())?;
+    let visible = asked.topics.as_ref().map(|topics| {
+        topics.iter().filter_map(|one| call.check_describe(one.topic_name.to_string()).ok()).collect()
+    });
+    inspection::check_starts(call.shard(), group, visible).await.map_err(code_of)?;
+    let all = match inspection::describe(call.shard(), &call.caller, group).await {
+        Err(error) if error.kind() == ErrorKind::UnknownGroup => Vec::new(),
+        all => all.map_err(|error| code_of(error.kind()))?,
+    };
     let known: BTreeMap<_, _> =
         all.iter().map(|one| ((one.topic.as_str(), one.partition as i32), one)).collect_cold();
     let wanted: Vec<(&str, Vec<i32>)> = match &asked.topics {

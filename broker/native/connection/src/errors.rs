@@ -17,7 +17,7 @@ pub fn code_of(kind: ErrorKind) -> ErrorCode {
         TooManyScheduled => ErrorCode::TooManyDelayed,
         NoQuorum => ErrorCode::NoQuorum,
         Undecided => ErrorCode::Undecided,
-        NotLeader | NotCoordinator | CoordinatorNotAvailable => ErrorCode::NotLeader,
+        NotLeader | NotCoordinator | CoordinatorNotAvailable | Restoring => ErrorCode::NotLeader,
         LeadershipLost => ErrorCode::LeadershipLost,
         OffsetOutOfRange => ErrorCode::OffsetOutOfRange,
         CorruptBatch => ErrorCode::CorruptBatch,

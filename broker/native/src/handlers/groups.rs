@@ -238,8 +238,9 @@ async fn describe(
     caller: &Caller,
     group: Allowed<to::DescribeGroup, &str>,
 ) -> Result<GroupReply, ErrorKind> {
-    let described = administration::describe(shard, group).await?.ok_or(ErrorKind::UnknownGroup)?;
+    // The offsets come first, because a group that a restore has yet to create is not unknown.
     let offsets = offsets_of(shard, caller, group, None).await?;
+    let described = administration::describe(shard, group).await?.ok_or(ErrorKind::UnknownGroup)?;
     let numbers = |numbers: Vec<i32>| numbers.into_iter().map(|number| number as u32).collect();
     let member = |DescribedMember { id, client, host, partitions, .. }| GroupMember {
         id,

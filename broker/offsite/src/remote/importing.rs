@@ -110,8 +110,10 @@ pub async fn run(remote: Rc<Remote>, restore: Restore) {
             point: &point,
             topics: unfinished(&remote.shard),
         };
+        // The offsets come first, because no group can be described until they are committed.
+        let offsets = round.offsets().await;
         let mut failures = round.partitions().await;
-        failures.extend(round.offsets().await.err().map(|why| (None, Failure::Passing(why))));
+        failures.extend(offsets.err().map(|why| (None, Failure::Passing(why))));
         let mut passing = Ok(());
         let mut obstacles = Vec::new();
         for (id, failure) in &failures {
@@ -346,6 +348,9 @@ impl<'a> Round<'a> {
                     let commit = async { all.at(log).await?.commit(ByBroker, name, offsets).await };
                     commit.await.map_err(|error| format!("the offsets of group `{name}`: {error}"))?;
                 }
+            }
+            if let Ok(coordinator) = all.at(log).await {
+                coordinator.note_restored(ByBroker, self.topics.values().map(|one| one.id).collect_cold());
             }
             self.remote.imported.borrow_mut().groups.insert(log.partition);
         }

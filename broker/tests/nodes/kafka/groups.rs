@@ -13,14 +13,14 @@ const SESSION_MS: i32 = 10_000;
 const REBALANCE_MS: i32 = 300_000;
 
 /// Commits an offset of partition 0.
-pub(super) fn commit_of(group: GroupId, offset: i64) -> OffsetCommitRequest {
+pub(crate) fn commit_of(group: GroupId, offset: i64) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
     let topic = OffsetCommitRequestTopic::default().with_name(name()).with_partitions(vec![partition]);
     OffsetCommitRequest::default().with_group_id(group).with_topics(vec![topic])
 }
 
 /// Asks for the offset of partition 0.
-pub(super) fn offset_query(group: GroupId) -> OffsetFetchRequestGroup {
+pub(crate) fn offset_query(group: GroupId) -> OffsetFetchRequestGroup {
     let topic = OffsetFetchRequestTopics::default().with_name(name()).with_partition_indexes(vec![0]);
     OffsetFetchRequestGroup::default().with_group_id(group).with_topics(Some(vec![topic]))
 }

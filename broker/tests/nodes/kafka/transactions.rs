@@ -215,7 +215,7 @@ impl Producer {
     }
 
     /// Commits an offset of partition 0 as a part of the transaction.
-    async fn commit_offset(&mut self, group: &str, offset: i64) -> Result<(), Code> {
+    pub async fn commit_offset(&mut self, group: &str, offset: i64) -> Result<(), Code> {
         let mut group_coordinator = Line::new(&self.brokers, Target::Coordinator(0, text(group)));
         let group = GroupId(text(group));
         if self.versions.commit < NEW.commit {

@@ -32,6 +32,7 @@ use crate::ops::access::{Allowed, may};
 use crate::ops::error::ErrorKind;
 use crate::ops::owners::is_deleted;
 use crate::ops::permissions::to;
+use crate::ops::restored::is_restoring;
 use crate::ops::state_log::{BATCH_BYTES, StateLog, StateRecord};
 use crate::shard::state::Shard;
 
@@ -64,6 +65,8 @@ pub struct GroupCoordinator {
     topics_seen: Cell<u64>,
     /// When to look for old offsets again.
     expire_at: Cell<Instant>,
+    /// The ids of the topics whose offsets the latest restore has committed to this log.
+    restored: RefCell<BTreeSet<u64>>,
 }
 
 /// Buffers that each commit in place reuses.
@@ -93,6 +96,7 @@ impl Coordinator for GroupCoordinator {
             forget_at: Cell::new(None),
             topics_seen: Cell::new(0),
             expire_at: Cell::new(now() + EXPIRE_EVERY),
+            restored: RefCell::default(),
         }
     }
 
@@ -256,6 +260,27 @@ impl GroupCoordinator {
             true => Ok(()),
             false => Err(ErrorKind::GroupTooLarge),
         }
+    }
+
+    /// Notes that a restore has committed all offsets that the groups of this log have in these topics.
+    pub fn note_restored(&self, _: ByBroker, topics: BTreeSet<u64>) {
+        self.restored.replace(topics);
+    }
+
+    /// Refuses a request about all offsets of a group, if it has or may get one in a topic that is being
+    /// restored. The other groups need not wait for the restore.
+    pub(crate) fn check_restored(&self, group: &str) -> Result<(), ErrorKind> {
+        let table = self.shard().topics().borrow();
+        let restored = self.restored.borrow();
+        let is_open = self.look_at(group, |group| {
+            let has_offset = |topic: &String| {
+                let first = group.offsets.range((topic.clone(), 0)..).next();
+                first.is_some_and(|((name, _), _)| name == topic)
+            };
+            let mut closed = table.iter().filter(|topic| is_restoring(topic));
+            closed.all(|topic| restored.contains(&topic.id) && !has_offset(&topic.name))
+        });
+        if is_open { Ok(()) } else { Err(ErrorKind::Restoring) }
     }
 
     /// Marks a group as active, so that the next tick checks it.
@@ -593,8 +618,9 @@ impl GroupCoordinator {
     /// Deletes a group and its offsets.
     ///
     /// # Errors
-    /// If the group has members, or does not exist.
+    /// If the group has members, does not exist, or is being restored.
     pub(super) async fn delete(&self, group: String) -> Result<(), ErrorKind> {
+        self.check_restored(&group)?;
         let mut entries: Vec<Entry> = {
             let groups = self.groups.borrow();
             let found = groups.get(&group).ok_or(ErrorKind::UnknownGroup)?;

@@ -105,7 +105,10 @@ async fn with_queues(
         if let Some(name) = allows(shard, &call.caller, name.as_str()).filter(|_| is_new) {
             let from = config.start_at(wall_clock_ms());
             match administration::create(shard, &call.caller, group, name, from).await {
-                Err(error) if error.kind() == ErrorKind::UnknownTopic => continue,
+                // A later heartbeat assigns the topic. The member reads its other topics meanwhile.
+                Err(error) if matches!(error.kind(), ErrorKind::UnknownTopic | ErrorKind::Restoring) => {
+                    continue;
+                }
                 created => created.map_err(for_share_groups)?,
             }
         }

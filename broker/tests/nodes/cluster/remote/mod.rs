@@ -1,5 +1,6 @@
 //! Clusters with a simulated object store: the invariants T1 to T8 of `docs/testing.md`.
 
+mod half_restored;
 mod losses;
 mod mirrors;
 mod operator;
