@@ -31,6 +31,15 @@ pub struct Deletion<'a> {
 
 type Wanted = (Allowed<to::DeleteRecords, PartitionId>, Option<i64>);
 
+/// A deletion that has taken effect at the leader.
+#[derive(Clone, Copy)]
+struct Deleted {
+    /// The first offset that is left.
+    start: i64,
+    /// Whether that start is on stable storage.
+    stored: Result<(), ErrorKind>,
+}
+
 /// Deletes records in all partitions at the same time. Returns the first offset that is left in each.
 #[boxed]
 pub async fn delete_records(
@@ -46,31 +55,53 @@ pub async fn delete_records(
         locate(shard, topic, one.partition).map(|(core, id)| (core, (id, one.before)))
     };
     let wanted: Vec<_> = all.iter().map(find).collect();
-    let starts: Vec<_> = ask_owners(shard, &wanted, delete_here, ErrorKind::NotLeader).await.collect();
-    for (&Deletion { topic, partition, .. }, start) in all.iter().zip(&starts) {
-        if let Ok(start) = start {
+    let deleted = ask_owners(shard, &wanted, delete_here, ErrorKind::NotLeader).await;
+    let mut to_confirm = Vec::new();
+    // The leader has deleted the records, whether or not its followers confirm that.
+    for ((&Deletion { topic, partition, .. }, wanted), deleted) in all.iter().zip(&wanted).zip(deleted) {
+        if let Ok(Deleted { start, .. }) = deleted {
             let topic = Resource::topic(topic);
             let records = format_args!("records before {start} in partition {partition} of {topic}");
             shard.security().audit.changed(caller, "delete", records);
         }
+        let stored = deleted.and_then(|deleted| deleted.stored);
+        to_confirm.push(stored.and(*wanted));
     }
-    starts
+    ask_owners(shard, &to_confirm, confirm_here, ErrorKind::NotLeader).await.collect()
 }
 
-async fn delete_here(shard: Rc<Shard>, wanted: Vec<Wanted>) -> Vec<Result<i64, ErrorKind>> {
+async fn delete_here(shard: Rc<Shard>, wanted: Vec<Wanted>) -> Vec<Result<Deleted, ErrorKind>> {
     let checked: Vec<_> = wanted.into_iter().map(|one| new_start(&shard, one)).collect();
     let valid: Vec<_> = checked.iter().flatten().cloned().collect();
-    let deleted = if valid.is_empty() { Ok(()) } else { shard.store().delete_records(&valid).await };
-    let unconfirmed = match shard.replicas().filter(|_| deleted.is_ok()) {
-        Some(replicas) => replicas.confirm_starts(valid.into_iter().map(|(log, _)| log).collect()).await,
+    let starts: Vec<_> =
+        checked.iter().map(|one| one.as_ref().map_or(0, |(log, _)| log.start_offset())).collect();
+    let stored = if valid.is_empty() { Ok(()) } else { shard.store().delete_records(&valid).await };
+    let stored = stored.map_err(|error| CoreError::from(error).kind());
+    let outcome = |(checked, earlier): (Result<(Rc<Partition>, i64), ErrorKind>, i64)| {
+        let start = checked?.0.start_offset();
+        match stored {
+            Err(error) if start == earlier => Err(error),
+            _ => Ok(Deleted { start, stored }),
+        }
+    };
+    checked.into_iter().zip(starts).map(outcome).collect()
+}
+
+/// Returns the starts of the logs when their in-sync followers have them.
+async fn confirm_here(shard: Rc<Shard>, wanted: Vec<Wanted>) -> Vec<Result<i64, ErrorKind>> {
+    let logs: Vec<_> = wanted.iter().map(|(id, _)| shard.store().partition(**id)).collect();
+    let unconfirmed = match shard.replicas() {
+        Some(replicas) => replicas.confirm_starts(logs.iter().flatten().cloned().collect()).await,
         None => BTreeSet::new(),
     };
-    let deleted = deleted.map_err(|error| CoreError::from(error).kind());
-    let start = |(partition, _): (Rc<Partition>, i64)| match unconfirmed.contains(&partition.id()) {
-        true => led(ByBroker, &shard, partition.id()).and(Err(ErrorKind::Undecided)),
-        false => deleted.map(|()| partition.start_offset()),
+    let start = |log: Option<Rc<Partition>>| {
+        let log = log.ok_or(ErrorKind::NotLeader)?;
+        if unconfirmed.contains(&log.id()) {
+            return led(ByBroker, &shard, log.id()).and(Err(ErrorKind::Undecided));
+        }
+        Ok(log.start_offset())
     };
-    checked.into_iter().map(|checked| checked.and_then(start)).collect()
+    logs.into_iter().map(start).collect()
 }
 
 /// Finds the partition, and checks its new start offset.

@@ -2,10 +2,13 @@
 
 use ringlog_broker::config::{Mode, PeerTls, SecurityConfig};
 use ringlog_client::{Position, Record};
+use ringlog_protocol::internal_topics::AUDIT_TOPIC;
 use ringlog_reactor::Task;
 use ringlog_security::access::{Operation, Resource, Rule};
 
 use super::*;
+use crate::kafka::KafkaClient;
+use crate::kafka::admin::delete_records;
 use crate::security::{PASSWORD, client_of, required, write_secrets};
 
 /// The settings of the three restarts in `docs/security.md`.
@@ -226,4 +229,28 @@ fn lost_users_and_plain_nodes_are_found() {
     assert!(finds("lone-users-forgotten", grow_a_single_node_with_users));
     assert!(finds("snapshot-without-access", grow_a_single_node_with_users));
     assert!(finds("plain-peer-taken", join_without_tls));
+}
+
+#[test]
+fn a_deletion_of_records_that_no_follower_confirms_is_audited() {
+    run(1, &[], async |machines| {
+        for node in 1..=NODES {
+            let security = SecurityConfig { audit: Some(true), ..SecurityConfig::default() };
+            machines.start_as(node, BrokerConfig { security, ..config_of(node, begin_of(node)) });
+        }
+        machines.create("orders", 1, "2").await;
+        machines.raise_level().await;
+        machines.wait_until_sound("orders").await;
+        machines.wait_until_sound(AUDIT_TOPIC).await;
+        let leader = machines.open().await.leader;
+        let mut kafka = KafkaClient::connect_to(kafka_address(leader)).await.unwrap();
+        assert_eq!(kafka.produce_one(0, batch_of(&["a", "b", "c"])).await.error_code, 0);
+
+        machines.cut_off(leader, true);
+        assert_ne!(delete_records(&mut kafka, "orders", &[2]).await[0].0, 0);
+        machines.cut_off(leader, false);
+        let client = machines.client().await;
+        let mut audit = client.consumer(AUDIT_TOPIC).from(Position::Begin).build().await.unwrap();
+        while !value_of(&audit.next().await.unwrap().unwrap()).contains("records before 2 in partition 0") {}
+    });
 }
