@@ -1,8 +1,13 @@
 //! S3 and directories, through the crate `object_store`. The calls run on threads with a low priority, which
 //! start with the first call.
 
+mod errors;
 mod http;
 mod keys;
+mod roles;
+mod s3;
+#[cfg(test)]
+mod tests;
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -11,21 +16,19 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::prefix::PrefixStore;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload, RetryConfig};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload};
 use ringlog_reactor::{oneshot, run_in_background, threads};
-use ringlog_security::tls::Authorities;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::AbortHandle;
 
-use self::http::Http;
+use self::errors::explain;
 use self::keys::Keys;
+use self::s3::{S3, headers_of};
 use crate::address::{Address, Place};
 use crate::bucket::{Bucket, Call, Error, Object};
-use crate::limits::{CALL_WITHIN, KEYS_READ_EVERY, MAX_THREADS};
+use crate::limits::{KEYS_READ_EVERY, MAX_THREADS};
 
 type Store = Arc<dyn ObjectStore>;
 
@@ -35,8 +38,14 @@ pub struct RealBucket(Arc<Opener>);
 struct Opener {
     address: Address,
     key_file: PathBuf,
-    /// The keys with which the store was opened, and when they were read.
-    opened: Mutex<Option<(Store, Keys, Instant)>>,
+    /// The store, and when its keys were read.
+    opened: Mutex<Option<(Opened, Instant)>>,
+}
+
+#[derive(Clone)]
+enum Opened {
+    S3(Arc<S3>),
+    Directory(Store),
 }
 
 /// Ends a call that is not awaited any more.
@@ -68,58 +77,38 @@ fn runtime() -> Result<&'static Handle, String> {
 
 impl Opener {
     /// Opens the store, and blocks. New keys take effect without a restart.
-    fn open(&self) -> Result<Store, String> {
+    fn open(&self) -> Result<Opened, String> {
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((store, ..)) = opened.as_ref().filter(|(.., at)| at.elapsed() < KEYS_READ_EVERY) {
-            return Ok(Arc::clone(store));
+        if let Some((store, _)) = opened.as_ref().filter(|(_, at)| at.elapsed() < KEYS_READ_EVERY) {
+            return Ok(store.clone());
         }
-        let (store, keys) = match self.address.place() {
+        let store = match self.address.place() {
             Place::S3 { bucket, prefix } => match (opened.take(), Keys::read(&self.key_file)?) {
-                (Some((store, known, _)), keys) if known == keys => (store, keys),
-                (_, keys) => (self.open_s3(bucket, prefix, keys.clone())?, keys),
+                (Some((Opened::S3(known), _)), keys) if known.keys == keys => Opened::S3(known),
+                (_, keys) => Opened::S3(Arc::new(S3::open(&self.address, bucket, prefix, keys)?)),
             },
             Place::Directory(path) if path.is_dir() => {
                 let store = LocalFileSystem::new_with_prefix(path).map_err(|error| error.to_string())?;
-                (Arc::new(store.with_fsync(true)) as Store, Keys::default())
+                Opened::Directory(Arc::new(store.with_fsync(true)))
             }
             Place::Directory(path) => {
                 return Err(format!("there is no directory {}; create or mount it", path.display()));
             }
             Place::Simulated(_) => return Err("only a simulation has this store".to_owned()),
         };
-        Ok(Arc::clone(&opened.insert((store, keys, Instant::now())).0))
+        Ok(opened.insert((store, Instant::now())).0.clone())
     }
 
-    fn open_s3(&self, bucket: &str, prefix: &str, keys: Keys) -> Result<Store, String> {
-        let Address { endpoint, region, .. } = &self.address;
-        let trusted = match &keys.authorities {
-            _ if endpoint.starts_with("http:") => None,
-            Some(file) => {
-                let pem = std::fs::read(file).map_err(|error| format!("{file} cannot be read: {error}"))?;
-                Some(Authorities::from_pem(&pem).map_err(|error| format!("{file}: {error}"))?)
-            }
-            None => Some(Authorities::of_system(drop).map_err(|error| format!("{error}, or set ca_bundle"))?),
+    /// The store for one call. `content` is that of a PUT.
+    async fn store(self: Arc<Self>, content: Option<Vec<Bytes>>) -> Result<Store, String> {
+        let prepare = move || {
+            let content = content.filter(|_| self.address.directory().is_none());
+            self.open().map(|opened| (opened, content.as_deref().map(headers_of)))
         };
-        let retry = RetryConfig { max_retries: 3, retry_timeout: CALL_WITHIN / 2, ..RetryConfig::default() };
-        let region = Some(region.clone()).filter(|region| !region.is_empty()).or(keys.region);
-        let mut builder = AmazonS3Builder::new()
-            .with_bucket_name(bucket)
-            .with_region(region.unwrap_or_else(|| "us-east-1".to_owned()))
-            .with_http_connector(Http::new(trusted.as_ref()))
-            .with_allow_http(true)
-            // Not all stores have the request that deletes many objects.
-            .with_disable_bulk_delete(true)
-            .with_retry(retry);
-        if !endpoint.is_empty() {
-            builder = builder.with_endpoint(endpoint);
+        match tokio::task::spawn_blocking(prepare).await.map_err(|error| error.to_string())?? {
+            (Opened::S3(s3), headers) => s3.store(headers.unwrap_or_default()).await,
+            (Opened::Directory(store), _) => Ok(store),
         }
-        if let Some((id, secret)) = keys.pair {
-            builder = builder.with_access_key_id(id).with_secret_access_key(secret);
-        }
-        if let Some(token) = keys.token {
-            builder = builder.with_token(token);
-        }
-        Ok(Arc::new(PrefixStore::new(builder.build().map_err(|error| error.to_string())?, prefix)))
     }
 }
 
@@ -135,11 +124,24 @@ impl RealBucket {
         T: Send + 'static,
         F: Future<Output = object_store::Result<T>> + Send,
     {
-        let opener = Arc::clone(&self.0);
+        self.call_with(name, None, work)
+    }
+
+    /// As [`RealBucket::call`]. `content` is that of a PUT.
+    fn call_with<T, F>(
+        &self,
+        name: String,
+        content: Option<Vec<Bytes>>,
+        work: impl FnOnce(Store, Path) -> F + Send + 'static,
+    ) -> Call<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = object_store::Result<T>> + Send,
+    {
+        let store = Arc::clone(&self.0).store(content).boxed();
         let (done, result) = oneshot::channel();
         let work = async move {
-            let opened = tokio::task::spawn_blocking(move || opener.open()).await;
-            let store = opened.unwrap_or_else(|error| Err(error.to_string())).map_err(Error::Unavailable)?;
+            let store = store.await.map_err(Error::Unavailable)?;
             work(store, Path::from(name.as_str())).await.map_err(|error| explain(name, &error))
         };
         let call = async move {
@@ -154,7 +156,9 @@ impl RealBucket {
 
 impl Bucket for RealBucket {
     fn put(&self, name: String, content: Vec<Bytes>) -> Call<()> {
-        self.call(name, async |store, path| store.put(&path, PutPayload::from_iter(content)).await.map(drop))
+        self.call_with(name, Some(content.clone()), async |store, path| {
+            store.put(&path, PutPayload::from_iter(content)).await.map(drop)
+        })
     }
 
     fn get(&self, name: String, range: Option<Range<u64>>) -> Call<Bytes> {
@@ -204,36 +208,4 @@ impl Bucket for RealBucket {
             Ok(())
         })
     }
-}
-
-/// Shortens an error of the library to its cause, and adds what to do.
-fn explain(name: String, error: &object_store::Error) -> Error {
-    let mut cause: &dyn std::error::Error = error;
-    while let Some(deeper) = cause.source() {
-        cause = deeper;
-    }
-    let text = cause.to_string();
-    let element = |tag: &str| Some(text.split_once(&format!("<{tag}>"))?.1.split_once('<')?.0);
-    let code = element("Code").unwrap_or_default();
-    let message = element("Message");
-    let advice = match code {
-        "NoSuchBucket" => "; create the bucket first",
-        "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "ExpiredToken" | "InvalidToken" => {
-            "; check the keys in the file of --remote-credentials"
-        }
-        "AccessDenied" => "; the keys need s3:PutObject, s3:GetObject, s3:ListBucket and s3:DeleteObject",
-        "AuthorizationHeaderMalformed" | "PermanentRedirect" => "; check --region",
-        "RequestTimeTooSkewed" => "; set the clock of this machine",
-        "InvalidRange" => return Error::Damaged(name, "it is shorter than its listing says".to_owned()),
-        _ if matches!(error, object_store::Error::NotFound { .. }) => return Error::Missing(name),
-        _ if text.contains("not valid for name") => "; use one of those names in --endpoint",
-        _ if text.contains("invalid peer certificate") => {
-            "; name the CA as ca_bundle in the file of --remote-credentials"
-        }
-        _ if text.contains("InvalidContentType") => "; the server has no TLS, so try http:// in --endpoint",
-        _ => "",
-    };
-    let said =
-        message.map_or_else(|| text.chars().take(200).collect(), |message| format!("{code}: {message}"));
-    Error::Unavailable(format!("{}{advice}", ringlog_reactor::escape::one_line(said.trim_end_matches('.'))))
 }
