@@ -35,6 +35,8 @@ secrets:
   outsideTls: ""
   # The CA of the issuer of tokens, in the key ca.crt. The image trusts no CA by itself.
   oauthCa: ""
+  # The CAs of the object store and of STS, in the key ca.crt.
+  remoteCa: ""
 # Every pod that reaches the brokers may read, write and delete.
 insecure: false
 
@@ -76,6 +78,9 @@ resources:
 stopWaitSeconds: 300
 # How long it waits after that, while the cluster would lose its majority without it.
 majorityWaitSeconds: 86400
+
+# An existing service account. In EKS, its role gives the brokers their keys for S3; see docs/remote.md.
+serviceAccountName: ""
 
 clusterDomain: cluster.local
 podAnnotations: {}

@@ -20,6 +20,9 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       # They would be variables such as RINGLOG_PORT, among those that the broker reads.
       enableServiceLinks: false
@@ -53,6 +56,9 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            {{- if .Values.secrets.remoteCa }}
+            - { name: AWS_CA_BUNDLE, value: /secrets/remote-ca/ca.crt }
+            {{- end }}
             {{- if .Values.racks }}
             - name: RINGLOG_SERVE_RACK
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
