@@ -97,14 +97,11 @@ fn assert_in_place(records: &[Seen], count: u32) {
 fn an_archive_with_one_replica_goes_on_from_the_end_of_the_store() {
     run(3, &[], async |machines| {
         let site = Site::start(machines, 1000).await;
-        site.create(
-            "orders",
-            1,
-            &[SMALL_SEGMENTS, &[("local.retention.bytes", "16384")], ONE_REPLICA].concat(),
-        )
-        .await;
+        site.create("orders", 1, &[TIERED, ONE_REPLICA].concat()).await;
         site.write("orders", 0..COUNT).await;
-        site.wait_for_remote("orders", COUNT / 2).await;
+        site.wait_for_remote("orders", COUNT).await;
+        // The next records stay in a journal.
+        site.alter("orders", &[("local.retention.ms", "3600000")]).await.unwrap();
         site.write("orders", COUNT..COUNT + 3).await;
         let before_ms = site.point().await;
         let node = site.leader("orders").await;
