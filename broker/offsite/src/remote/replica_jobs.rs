@@ -154,6 +154,9 @@ async fn work(link: &Link, records: &Partition, copies: bool) -> Result<Outcome,
     if outcome.notes.is_empty() {
         outcome.notes.push("no restore point in the object store has this partition".to_owned());
     }
+    if outcome.point.is_some() && shard.store().partition(records.id().state_log()).is_some() {
+        outcome.notes.push("only that restore has the state of the queues and of the schedule: here, records may be delivered again, and a queue that began at the end may skip the jobs that waited".to_owned());
+    }
     if copies && outcome.point.is_some() {
         reached("replica filled from the store");
         tracing::warn!("before an unclean election: {}", outcome.notes.join("; "));
