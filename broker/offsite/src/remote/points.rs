@@ -288,9 +288,10 @@ async fn complete(
     let mut rows = BTreeMap::new();
     let mut missing = Vec::new();
     let mut absences = Absences::default();
-    let mut may_go_back = false;
+    // The partitions whose rows may end before their logs do.
+    let mut short = Vec::new();
     for topic in point.topics.iter_mut().filter(|topic| topic.is_copied) {
-        may_go_back |= says(&topic.config, PAUSE, true);
+        let is_paused = says(&topic.config, PAUSE, true);
         for id in (0..topic.partitions).map(|partition| PartitionId { topic: topic.id, partition }) {
             let row = gathered.rows.remove(&id);
             let flaw = match &row {
@@ -305,11 +306,11 @@ async fn complete(
             if let Some(flaw) = flaw {
                 let flaw = absences.cause(shard, id, &topic.name, flaw).await;
                 topic.is_exact = false;
-                may_go_back = true;
                 gathered.flaw.get_or_insert_with(|| {
                     format!("partition {} of topic `{}` {flaw}", id.partition, topic.name)
                 });
             }
+            short.extend((is_paused || flaw.is_some()).then_some(id));
             rows.extend(row.map(|row| (id, row)));
             turn.step().await;
         }
@@ -321,10 +322,12 @@ async fn complete(
             .get_or_insert_with(|| format!("partition {log} of {GROUPS_TOPIC} has no leader that took part"));
     }
     let mut offsets = std::mem::take(&mut gathered.offsets);
-    if may_go_back || without_groups.is_some() {
+    if !short.is_empty() || without_groups.is_some() {
         let last = last_point(link).await.map_err(|error| error.to_string())?;
-        for (id, row) in &mut rows {
-            last.row(*id).inspect(|last| row.keep_ends_of(last));
+        for id in short {
+            if let Some((row, last)) = rows.get_mut(&id).zip(last.row(id)) {
+                row.keep_ends_of(last);
+            }
             turn.step().await;
         }
         missing.retain(|id| last.row(*id).map(|row| rows.insert(*id, row.clone())).is_none());
