@@ -20,6 +20,7 @@ use ringlog_broker_engine::coordinators::registry::create_logs;
 use ringlog_broker_engine::ops::access_changes;
 use ringlog_broker_engine::ops::backlogs::ends;
 use ringlog_broker_engine::ops::owners::named;
+use ringlog_broker_engine::ops::topic_settings::{self, Asker};
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::internal_topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, is_of_gateways};
 use ringlog_reactor::cold::ColdCollect;
@@ -185,7 +186,7 @@ async fn create_topics(shard: &Shard, restore: &Restore, point: &Point) -> Resul
         }
     }
     for some in new.chunks(AT_ONCE).take_while(|_| restore.goes_on(shard)) {
-        let results = shard.decider().create_topics(some.to_vec()).await;
+        let results = topic_settings::create(ByBroker, shard, Asker::Restore, some.to_vec()).await;
         some.iter().zip(results).try_for_each(|(new, result)| result.map(drop).map_err(not_created(new)))?;
     }
     Ok(())
@@ -210,7 +211,8 @@ async fn take_over(shard: &Shard, restore: &Restore, here: &Topic, new: &NewTopi
         let keys = new.config.keys().chain(dropped.filter(|key| !new.config.contains_key(*key)));
         let keys = keys.filter(|key| !FIXED.contains(&key.as_str()));
         let changes = keys.map(|key| (key.clone(), new.config.get(key).cloned())).collect();
-        let altered = decider.alter_topics(&[Alteration { name: new.name.clone(), changes }]).await.remove(0);
+        let wanted = [Alteration { name: new.name.clone(), changes }];
+        let altered = topic_settings::alter(ByBroker, shard, Asker::Restore, &wanted).await.remove(0);
         altered.map_err(not_created(new))?;
     }
     // A record may have come before the topic was closed.
