@@ -24,7 +24,7 @@ use ringlog_remote::objects::Objects;
 use super::entries::{
     DEFAULT_KEEP_MS, DEFAULT_POINT_MS, Definition, Entry, LastPoint, Mode, Restore, replace,
 };
-use super::messages::{about, failed, refused};
+use super::messages::{about, counted, failed, refused};
 use super::registry::{Remote, all_topics};
 use super::requests::{Reply, Request, ask, nodes, reports};
 use super::takeover::wait_for_silence;
@@ -254,8 +254,13 @@ pub async fn unset(shard: &Shard) -> Result<(), TopicError> {
         is_copied(&topic.name, &topic.config)
             && (has_limit || is_unknown || own().any(|one| one.remote_only > 0))
     };
-    let message = "the store may have the only copy of some records. Delete these topics, or give those records up with remote.storage.enable=false and remote.log.delete.on.disable=true";
-    match about(all_topics(shard).iter().filter(needs_store).map(|topic| &topic.name), message) {
+    let count: u64 =
+        reports.iter().flat_map(|(_, report)| report.topics.values()).map(|one| one.remote_only).sum();
+    let message = format!(
+        "the store has the only copy of {} or more, and local retention may add to them. They are lost if you delete these topics, or set remote.storage.enable=false and remote.log.delete.on.disable=true",
+        counted(count, "record")
+    );
+    match about(all_topics(shard).iter().filter(needs_store).map(|topic| &topic.name), &message) {
         Some(why) => Err(refused(why)),
         None => {
             replace(
