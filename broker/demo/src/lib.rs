@@ -18,7 +18,7 @@ use ringlog_client::{Consumer, Delivery, Producer, Record, block_on};
 use crate::reader::Reader;
 
 /// How long records are sent one at a time.
-const SINGLES_FOR: Duration = Duration::from_secs(3);
+const SINGLES_FOR: Duration = Duration::from_secs(1);
 /// After this many bytes, the demo waits until everything is received, so that it needs no memory for the
 /// whole input.
 const ROUND_BYTES: usize = 256 << 20;
@@ -92,7 +92,7 @@ impl Sender {
         Ok(true)
     }
 
-    /// Sends lines for three seconds, each when the one before it was received.
+    /// Sends lines for a second, each when the one before it was received.
     pub fn one_at_a_time(&mut self, lines: &mut dyn Iterator<Item = Bytes>) -> Result<Latencies, String> {
         let mut latencies = Latencies::default();
         let first_at = Instant::now();
