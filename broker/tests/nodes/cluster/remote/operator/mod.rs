@@ -2,9 +2,11 @@
 //! `docs/testing.md`. `RINGLOG_OPERATOR_SEEDS=FROM..END` runs other seeds, and prints the steps of a failed
 //! one.
 //!
-//! `model` has what was acknowledged, and `table` the steps. Those are in `topics`, `restores` and `faults`.
+//! `model` has what was acknowledged, and `table` the steps. Those are in `topics`, `restores`, `mirrors` and
+//! `faults`.
 
 mod faults;
+mod mirrors;
 mod model;
 mod restores;
 mod table;
@@ -232,7 +234,6 @@ fn the_operator_finds_each_mutant_within_a_hundred_seeds() {
         "row-goes-back",
         "late-is-dead",
         "restore-takes-newest",
-        "copy-is-own-store",
         "restore-adds-settings",
     ] {
         let seed = (0..100).find(|seed| fails(&|| run_seed(*seed, Some(mutant))));

@@ -12,6 +12,8 @@ pub struct Topic {
     pub logs: Vec<Log>,
     pub is_copied: bool,
     pub is_paused: bool,
+    /// Only a queue stops retention from removing the records.
+    pub is_held: bool,
     pub is_compacted: bool,
     /// Compaction may have removed records, now or earlier.
     pub was_compacted: bool,

@@ -149,7 +149,7 @@ impl Operator<'_> {
     }
 
     /// Starts an empty broker on the spare machine.
-    async fn start_spare(&self) -> (Site, Notify) {
+    pub async fn start_spare(&self) -> (Site, Notify) {
         self.machines.lose_disk(LATER);
         let (_, stop) = start_node(self.machines, LATER, true);
         (reach(&[LATER], &self.site.bucket).await, stop)
@@ -246,7 +246,15 @@ impl Operator<'_> {
             self.site.create(&name, self.topics[&name].logs.len() as u32, &settings[below(3)]).await;
         }
         let spec = RestoreSpec { is_urgent: below(2) == 0, ..self.whole_cluster() };
-        self.site.restore(spec).await;
+        // The last point of nodes that stop together may be partial.
+        match self.site.ask(RemoteRequest::Restore(spec.clone())).await {
+            Ok(reply) if reply.waits.is_none() => self.site.restored().await,
+            Ok(_) => self.site.restore(spec).await,
+            Err(why) => {
+                assert!(why.contains("a partial point has later records"), "{why}");
+                self.site.restore(RestoreSpec { takes_partial: true, ..spec }).await;
+            }
+        }
         self.reconnect().await;
         for (name, topic) in &mut self.topics {
             topic.check_restored(name, &self.site.find(&self.nodes, name).await);

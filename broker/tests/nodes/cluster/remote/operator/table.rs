@@ -47,6 +47,7 @@ steps! {
     2 restore_from_copy "";
     1 move_store "remote set";
     1 unset_and_set "remote unset";
+    3 promote_and_fail_back "mirror create, mirror pause, mirror promote";
     1 drill "";
     1 forget_drill "";
     1 take_over "";
@@ -71,9 +72,8 @@ const HARMLESS: &str = "demo, top, health, doctor, check, completions, man, topi
 
 /// Those that can, and that other tests cover alone. This list may only shrink.
 const NOT_DRAWN: &str = "apply, cluster empty, cluster balance, cluster replace, cluster remove,
-    cluster recover, mirror create, mirror alter, mirror pause, mirror resume, mirror promote, group alter,
-    group delete, queue discard, delete.retention.ms, max.compaction.lag.ms, min.compaction.lag.ms, segment.ms,
-    min.insync.racks, min.insync.replicas";
+    cluster recover, mirror alter, mirror resume, group alter, group delete, queue discard, delete.retention.ms,
+    max.compaction.lag.ms, min.compaction.lag.ms, segment.ms, min.insync.racks, min.insync.replicas";
 
 pub fn draw() -> &'static Step {
     let mut left = below(STEPS.iter().map(|step| step.weight).sum());

@@ -29,6 +29,7 @@ impl Operator<'_> {
             logs,
             is_copied: !kind.contains(&(ENABLE, "false")),
             is_paused: false,
+            is_held: false,
             is_compacted,
             was_compacted: is_compacted,
         };
@@ -40,7 +41,7 @@ impl Operator<'_> {
         self.write_to(&name, 1 + below(5 * PER_SEGMENT as usize)).await;
     }
 
-    async fn write_to(&mut self, name: &str, count: usize) {
+    pub async fn write_to(&mut self, name: &str, count: usize) {
         let producer = self.site.client.producer(name).build().await.unwrap();
         for _ in 0..count {
             let number = self.next_number();
@@ -86,6 +87,7 @@ impl Operator<'_> {
             .await;
         let limits = [("retention.ms", "1000"), ("retention.bytes", "20000"), ("retention.consumed", "true")];
         let _ = self.site.alter(&name, &[("retention.queues", "workers"), limits[below(3)]]).await;
+        self.topic(&name).is_held = true;
     }
 
     fn topic(&mut self, name: &str) -> &mut Topic {
@@ -94,10 +96,15 @@ impl Operator<'_> {
 
     pub async fn commit(&mut self) {
         let Some(name) = self.any_topic() else { return };
-        let offset = below(self.topics[&name].logs[0].numbers.len() + 1) as i64;
-        let set = async || self.site.admin.set_group_offsets("readers", [((name.clone(), 0), offset)]).await;
+        self.commit_in(&name).await;
+    }
+
+    pub async fn commit_in(&mut self, name: &str) {
+        let offset = below(self.topics[name].logs[0].numbers.len() + 1) as i64;
+        let set =
+            async || self.site.admin.set_group_offsets("readers", [((name.to_owned(), 0), offset)]).await;
         patiently("a commit", set).await;
-        self.topic(&name).logs[0].committed = Some(offset);
+        self.topic(name).logs[0].committed = Some(offset);
     }
 
     /// The broker makes a last point first.
