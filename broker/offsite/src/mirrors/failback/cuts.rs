@@ -6,8 +6,8 @@ use ringlog_broker_base::limits::MIRROR_FETCH_WAIT;
 use ringlog_broker_control::inside::Inside;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::reached;
-use ringlog_reactor::{sleep, wall_clock_ms};
-use ringlog_storage::{Branch, CutError, Partition, Role, StoreError};
+use ringlog_reactor::sleep;
+use ringlog_storage::{CutError, Partition, Role, StoreError};
 
 use crate::mirrors::definition::{Failback, Returning};
 use crate::mirrors::registry::{Part, Run};
@@ -69,13 +69,14 @@ async fn cut(shard: &Shard, log: &Rc<Partition>, at: i64) -> Result<(), CutError
         store.cut(log, at, true).await
     };
     // A leader ends the remote part in its log. Each replica needs that before the offsets get other records.
-    set_role(log, Role::Leads { leader_epoch: log.leader_epoch() });
+    // The collector keeps a branch that no point names only if it is the latest, so its epoch must not fall.
+    let leader_epoch = log.remote_part().map_or(0, |part| part.last_branch().epoch).max(log.leader_epoch());
+    set_role(log, Role::Leads { leader_epoch });
     roles.iter().for_each(|(one, role)| set_role(one, *role));
     done?;
     // Restore points name the old records at these offsets, and a segment with them may be on its way.
     log.change_remote_part(|part| {
-        let last = part.last_branch();
-        part.fork(Branch { copied_ms: wall_clock_ms().max(last.copied_ms + 1), ..last });
+        part.fork(part.last_branch().renewed(leader_epoch));
     });
     reached("log cut for a failback");
     store.sync().await.map_err(StoreError::from)?;
