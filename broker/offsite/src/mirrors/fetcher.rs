@@ -2,7 +2,6 @@
 //! time to each broker of the source, for all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -29,15 +28,13 @@ use super::link::{Link, check};
 use super::registry::Run;
 use super::schedule::ScheduleCopy;
 use super::schedule_fetcher::ScheduleFetcher;
-use super::source::Source;
+use super::source::{EARLIEST, RANGE_VERSIONS, Source};
 use super::topics::is_recreated;
 
 /// From this version on, a fetch names its topics by their ids.
 pub const WITH_IDS: i16 = 13;
 /// The special timestamps that ask for the start and the end of a log.
-const ENDS: [i64; 2] = [-2, -1];
-/// The versions of the requests for them.
-pub const RANGE_VERSIONS: RangeInclusive<i16> = 4..=7;
+const ENDS: [i64; 2] = [EARLIEST, -1];
 
 /// A partition in a fetch.
 struct Asked {

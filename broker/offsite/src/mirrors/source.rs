@@ -1,6 +1,7 @@
 //! The source of a mirror, as one task sees it: its brokers, and connections to them.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use ringlog_broker_base::config::NodeAddress;
@@ -13,6 +14,11 @@ use ringlog_reactor::cold::ColdCollect;
 use super::definition::Mirror;
 use super::link::Link;
 use super::properties::Entry;
+
+/// The timestamp that asks for the start of a log.
+pub const EARLIEST: i64 = -2;
+/// The versions of the requests for the start and the end of a log.
+pub const RANGE_VERSIONS: RangeInclusive<i16> = 4..=7;
 
 /// The source of a mirror, as one task sees it.
 pub struct Source {

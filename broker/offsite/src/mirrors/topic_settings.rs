@@ -13,7 +13,7 @@ use ringlog_broker_engine::shard::state::Shard;
 
 use super::definition::Mirror;
 
-const POLICY: &str = "cleanup.policy";
+pub const POLICY: &str = "cleanup.policy";
 
 pub type Settings = BTreeMap<String, String>;
 

@@ -2,6 +2,7 @@
 //! and settings. It deletes none.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 
 use ringlog_broker_base::metadata::remote_config::RESTORED_FROM;
@@ -27,6 +28,7 @@ use ringlog_replication::backlog::Reader;
 use ringlog_storage::PartitionId;
 
 use super::definition::{Mirror, Returning, pattern};
+use super::failback::retention::{before_source, keeping_flags};
 use super::link::{Link, check};
 use super::source::Source;
 use super::tombstones;
@@ -91,7 +93,7 @@ impl Plan {
                 let found =
                     settings.remove(name_of(topic)).unwrap_or(Err("the source has not answered".to_owned()));
                 let compared = match found {
-                    Ok(found) => plan.compare(shard, mirror, topic, found, failback).await,
+                    Ok(found) => plan.compare(shard, mirror, source, topic, found, failback).await,
                     Err(why) => Err(format!("its settings cannot be read: {why}")),
                 };
                 plan.obstacles.extend(
@@ -107,6 +109,7 @@ impl Plan {
         &mut self,
         shard: &Shard,
         mirror: &Mirror,
+        at_source: &mut Source,
         topic: &MetadataResponseTopic,
         mut wanted: Settings,
         failback: Option<&[u64]>,
@@ -140,6 +143,12 @@ impl Plan {
             failback.ok_or_else(|| format!(
                 "it exists here, and has records at {offsets} offsets; --failback keeps those that the source has too, and moves the others into side files. Or leave it out of --topics"
             ))?;
+            if !mirror.has(&here) && offsets > 0 {
+                let flags = keeping_flags(&here.config, &wanted, mirror)?;
+                if !flags.is_empty() {
+                    return Err(self.shortening(shard, at_source, topic, &here, &flags).await);
+                }
+            }
             let is_whole = tombstones::doubtful(shard, &mirror.name).contains(&here.id);
             self.returning.push(Returning { id: here.id, source, is_whole, cuts: Vec::new() });
             return Ok(());
@@ -165,6 +174,31 @@ impl Plan {
             self.grow.push(Growth { name, partitions, nodes: Vec::new() });
         }
         Ok(())
+    }
+
+    /// The refusal of a failback that needs these flags to keep the records of a topic.
+    async fn shortening(
+        &self,
+        shard: &Shard,
+        source: &mut Source,
+        topic: &MetadataResponseTopic,
+        here: &Topic,
+        flags: &str,
+    ) -> String {
+        let mut counts = String::new();
+        // Only the first obstacle is printed, and a request for each topic would outlast the client.
+        if self.obstacles.is_empty()
+            && let Some(logs) = log_ranges(shard, here).await
+        {
+            let lacking = match before_source(source, topic, &logs).await {
+                Ok(count) => format!("the source lacks {count} of them at its start"),
+                Err(why) => format!("the start of the source is unknown ({why})"),
+            };
+            counts = format!(" It has {} offsets here, and {lacking}.", offsets_in(&logs));
+        }
+        format!(
+            "the settings of the source would remove records that it keeps here, without a side file.{counts} `{flags}` keeps them; a --set of such a key with another value accepts the removal. --set applies to all topics of the mirror"
+        )
     }
 
     /// The changes of a copy's settings that the rules of the object store allow. Notes the others.
@@ -240,6 +274,22 @@ fn name_of(topic: &MetadataResponseTopic) -> &str {
     topic.name.as_ref().map_or("", |name| name.as_str())
 }
 
+/// The committed offsets of each partition of a topic. `None`: a leader does not answer.
+pub async fn log_ranges(shard: &Shard, topic: &Topic) -> Option<Vec<Range<i64>>> {
+    let reader = |partition| Reader {
+        partition: cluster_id(PartitionId { topic: topic.id, partition }),
+        offset: 0,
+        known: None,
+    };
+    let found = backlogs::find(ByBroker, shard.cores(), (0..topic.partitions).map(reader)).await?;
+    (found.len() == topic.partitions as usize)
+        .then(|| found.values().map(|one| one.next..one.high_watermark).collect())
+}
+
+fn offsets_in(logs: &[Range<i64>]) -> i64 {
+    logs.iter().map(|log| (log.end - log.start).max(0)).sum()
+}
+
 /// Checks that a mirror can continue a topic that exists here. Returns how many offsets its logs have, or
 /// `None` if it has never had a record.
 async fn used_offsets(
@@ -254,17 +304,8 @@ async fn used_offsets(
     if here.config.contains_key(RESTORED_FROM) {
         return Err("it is being restored here".to_owned());
     }
-    let reader = |partition| Reader {
-        partition: cluster_id(PartitionId { topic: here.id, partition }),
-        offset: 0,
-        known: None,
-    };
-    let found =
-        backlogs::find(ByBroker, shard.cores(), (0..here.partitions).map(reader)).await.unwrap_or_default();
-    if found.len() < here.partitions as usize {
-        return Err("it exists here, and not all its leaders answer".to_owned());
-    }
-    let offsets: i64 = found.values().map(|one| (one.high_watermark - one.next).max(0)).sum();
+    let logs = log_ranges(shard, here).await.ok_or("it exists here, and not all its leaders answer")?;
+    let offsets = offsets_in(&logs);
     let (core, first) = place(shard, here, 0).map_err(|error| error.to_string())?;
     let is_scheduled =
         shard.cores().call(core, async move |there: Rc<Shard>| has_schedule(&there, first)).await;
@@ -274,7 +315,7 @@ async fn used_offsets(
     } else if here.partitions > partitions {
         "with more partitions"
     } else {
-        return Ok(found.values().any(|one| one.high_watermark > 0).then_some(offsets));
+        return Ok(logs.iter().any(|log| log.end > 0).then_some(offsets));
     };
     Err(format!(
         "it exists here, {why}; leave it out of --topics. Deleting it drops up to {offsets} records and all scheduled ones, which the source may lack"

@@ -4,8 +4,10 @@
 use ringlog_client::{MirrorAction, MirrorSpec, MirrorStage, Record};
 
 use super::mirrored_queues::take_jobs;
-use super::mirrors::{SOURCE, Sides, miss_a_tombstone, records, spec, write};
+use super::mirrors::{SOURCE, Sides, alter, miss_a_tombstone, records, spec, write};
 use super::*;
+use crate::kafka::KafkaClient;
+use crate::kafka::admin::delete_records;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -178,5 +180,42 @@ fn a_failback_copies_a_topic_again_that_may_have_missed_a_tombstone() {
         sides.caught_up().await;
         assert!(!has_deleted_key().await);
         assert_eq!(sides.copy.admin().mirrors().await.unwrap()[0].problems, [""; 0]);
+    });
+}
+
+/// Removes the records before this offset at the source.
+async fn begin_source_at(offset: i64) {
+    let mut kafka = KafkaClient::connect_to(kafka_address(SOURCE)).await.unwrap();
+    delete_records(&mut kafka, "orders", &[offset]).await;
+}
+
+#[test]
+fn a_failback_is_refused_if_the_settings_of_its_source_would_remove_records() {
+    run(1, &[], async |machines| {
+        let sides = Sides::start(machines, 1).await;
+        write(&sides.source, 0..10).await;
+        sides.create_with(&[("retention.ms", "-1")]).await;
+        part(&sides).await;
+        begin_source_at(4).await;
+        let admin = sides.copy.admin();
+        let fail_back = async |settings: &[(&str, &str)]| {
+            let mut spec = failback_from(SOURCE);
+            spec.settings.extend(settings.iter().map(|(key, value)| (key.to_string(), value.to_string())));
+            admin.change_mirror("old", MirrorAction::Create(spec)).await.map_err(|error| error.to_string())
+        };
+        alter(&sides.source, &[("retention.ms", "600000"), ("retention.bytes", "2000000")]).await;
+        let refused = fail_back(&[]).await.unwrap_err();
+        let words = "It has 10 offsets here, and the source lacks 4 of them at its start. `--set retention.ms=-1 --set retention.bytes=-1` keeps them";
+        assert!(refused.contains(words), "{refused}");
+        alter(&sides.source, &[("cleanup.policy", "compact")]).await;
+        let refused = fail_back(&[("retention.bytes", "3000000")]).await.unwrap_err();
+        assert!(refused.contains("`--set cleanup.policy=delete --set retention.ms=-1` keeps"), "{refused}");
+        assert_eq!(admin.mirrors().await.unwrap().len(), 0);
+
+        let named = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "3000000")];
+        fail_back(&named).await.unwrap();
+        assert_eq!(failed_back(&sides.copy).await, [(10, String::new())]);
+        sides.caught_up().await;
+        assert_eq!(records(&sides.copy, true).await.len(), 10);
     });
 }

@@ -16,10 +16,10 @@ use ringlog_storage::{Partition, ReadError};
 
 use crate::mirrors::copy::Copy;
 use crate::mirrors::definition::{Cut, Failback, Returning};
-use crate::mirrors::fetcher::{RANGE_VERSIONS, WITH_IDS, range_in, range_requests};
+use crate::mirrors::fetcher::{WITH_IDS, range_in, range_requests};
 use crate::mirrors::link::{Link, check};
 use crate::mirrors::registry::Run;
-use crate::mirrors::source::Source;
+use crate::mirrors::source::{RANGE_VERSIONS, Source};
 
 /// What a log has in common with the source.
 struct Common {

@@ -15,6 +15,7 @@
 mod comparison;
 mod cuts;
 mod offsets;
+pub mod retention;
 pub mod steps;
 
 use std::rc::Rc;

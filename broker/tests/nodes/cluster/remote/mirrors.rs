@@ -80,6 +80,7 @@ fn a_failback_moves_records_of_the_store_into_a_side_file_and_changes_no_restore
             site.wait_for_remote("orders", common + rest - 2 * PER_SEGMENT).await;
             let before = site.point().await;
             write(&sides.source, 200..270).await;
+            alter(&sides.source, &[("retention.ms", "-1")]).await;
             sides.change(MirrorAction::Create(failback_from(SOURCE))).await;
             assert_eq!(failed_back(&site.client).await, [cut(common.into(), rest)]);
             sides.caught_up().await;
