@@ -8,6 +8,7 @@ use std::sync::Arc;
 use ringlog_broker_base::cores::HOME_SHARD;
 use ringlog_broker_base::limits::MAX_MIRROR_PROBLEMS;
 use ringlog_broker_base::metadata::topic::Topic;
+use ringlog_broker_engine::ops::backup::BackupService;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_replication::cluster::settings::SettingChanges;
 use ringlog_storage::PartitionId;
@@ -96,6 +97,13 @@ impl Run {
     pub async fn change(&self, changes: SettingChanges) -> Result<(), String> {
         let is_made = self.mirror.change(&self.shard, changes).await.map_err(|error| error.to_string())?;
         if is_made { Ok(()) } else { Err(String::new()) }
+    }
+
+    /// Makes a restore point, if the cluster has an object store. Only on the controller's shard.
+    pub async fn make_point(&self) {
+        if let Some(backup) = self.shard.service::<BackupService>() {
+            Rc::clone(&backup.0).make_last_point().await;
+        }
     }
 
     pub fn copies(&self) -> Vec<Rc<Copy>> {

@@ -180,5 +180,7 @@ async fn end(run: &Run) -> Result<(), String> {
     }
     run.change(keys.into_iter().map(|key| (key, None)).collect()).await?;
     tracing::info!(mirror = run.mirror.name, "a mirror was promoted: its topics accept producers");
+    // A restore of an earlier point would bring the mirror back.
+    run.make_point().await;
     Ok(())
 }

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ringlog_broker_base::limits::{LAST_POINT_WITHIN, MIRROR_FETCH_WAIT};
 use ringlog_broker_base::metadata::group::{Group, QueueEntry, QueueStart};
 use ringlog_broker_base::metadata::topic::{Alteration, Topic};
 use ringlog_broker_base::metadata::topic_config::{MIRROR_NAME, MIRROR_SOURCE};
@@ -13,7 +14,7 @@ use ringlog_broker_engine::ops::owners::not_created;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_protocol::messages::MirrorStage;
 use ringlog_reactor::cold::ColdSort;
-use ringlog_reactor::random_u64;
+use ringlog_reactor::{now, random_u64, sleep};
 use ringlog_replication::cluster::settings::suspended_key;
 use ringlog_storage::PartitionId;
 
@@ -21,6 +22,7 @@ use crate::mirrors::beginnings::Beginnings;
 use crate::mirrors::definition::{Failback, Mirror, Returning};
 use crate::mirrors::registry::Run;
 use crate::mirrors::reports::Reports;
+use crate::mirrors::topics::log_ranges;
 use crate::mirrors::{history, tombstones};
 
 /// A topic of the failback that was not deleted meanwhile.
@@ -109,7 +111,16 @@ async fn end(run: &Run, failback: &Failback, topics: &[Present<'_>]) -> Result<(
     }
     changes.extend(begun.map(|begun| begun.stored(&mirror.name)));
     changes.push(Mirror { stage: MirrorStage::Running, failback: None, ..mirror.clone() }.stored());
-    run.change(changes).await
+    run.change(changes).await?;
+    // The newest restore point has the records that were cut. The next one needs the leaders of the topics.
+    let until = now() + LAST_POINT_WITHIN;
+    for (topic, _) in topics {
+        while now() < until && log_ranges(shard, topic).await.is_none() {
+            sleep(MIRROR_FETCH_WAIT).await;
+        }
+    }
+    run.make_point().await;
+    Ok(())
 }
 
 /// Fails for the first replica that is not cut yet.

@@ -99,3 +99,27 @@ fn a_failback_moves_records_of_the_store_into_a_side_file_and_changes_no_restore
         });
     }
 }
+
+#[test]
+fn a_promotion_and_a_failback_end_with_a_restore_point() {
+    run(3, &["log cut for a failback"], async |machines| {
+        let site = Site::start(machines, 3000).await;
+        let sides = Sides::beside(machines, 1).await;
+        let newest = async |name: &str| {
+            sleep(Duration::from_secs(20)).await;
+            site.restore_as("orders", name, None).await;
+            numbers(&site.read(name).await)
+        };
+        site.point().await;
+        write(&sides.source, 0..20).await;
+        sides.create_with(TIERED).await;
+        part(&sides).await;
+        assert_eq!(newest("promoted").await, Vec::from_iter(0..20));
+        write(&site.client, 100..103).await;
+        alter(&sides.source, &[("retention.ms", "-1")]).await;
+        site.point().await;
+        sides.change(MirrorAction::Create(failback_from(SOURCE))).await;
+        assert_eq!(failed_back(&site.client).await, [cut(20, 3)]);
+        assert_eq!(newest("returned").await, Vec::from_iter(0..20));
+    });
+}
