@@ -87,6 +87,9 @@ struct PrintArgs {
     /// Only records without a transaction, and those whose transaction is committed in this file
     #[arg(long)]
     committed: bool,
+    /// Only records from this offset on, and those of transactions that have not ended before it
+    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
+    from: Option<i64>,
     /// What to print for a null key, value or header value [default: nothing]
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     null: String,
@@ -203,14 +206,15 @@ fn print(args: &PrintArgs, output: &mut RecordOutput) -> Result<bool, Failure> {
         }
     };
     let mut is_whole = reader.header().is_ok();
-    let markers = if args.committed { markers(&args.file)? } else { BTreeMap::new() };
+    let markers = if args.committed || args.from.is_some() { markers(&args.file)? } else { BTreeMap::new() };
     while let Some(item) = reader.read().map_err(Failure::cannot_read(&args.file))? {
         let (offsets, why) = match item {
             SideItem::Lost(offsets) => (offsets, "the file is corrupt or truncated".to_owned()),
             SideItem::Batch(_, header, _) if header.is_control() => continue,
             SideItem::Batch(_, header, _) if args.committed && !is_committed(&markers, &header) => continue,
             SideItem::Batch(id, header, batch) => {
-                match print_batch(args, (&topic, id.records().partition), &header, &batch, output)? {
+                let from = args.from.filter(|from| !is_open_at(&markers, &header, *from)).unwrap_or(0);
+                match print_batch(args, (&topic, id.records().partition, from), &header, &batch, output)? {
                     Ok(()) => continue,
                     Err(why) => (header.base_offset..header.next_offset(), why),
                 }
@@ -243,10 +247,16 @@ fn is_committed(markers: &BTreeMap<(i64, i64), bool>, header: &BatchHeader) -> b
     !header.is_transactional() || later.next().is_some_and(|(_, is_commit)| *is_commit)
 }
 
-/// Prints a batch. The inner error is the reason why its records cannot be read.
+/// Whether a batch belongs to a transaction that has no marker before this offset.
+fn is_open_at(markers: &BTreeMap<(i64, i64), bool>, header: &BatchHeader, offset: i64) -> bool {
+    let mut later = markers.range((header.producer_id, header.base_offset)..=(header.producer_id, i64::MAX));
+    header.is_transactional() && later.next().is_none_or(|((_, end), _)| *end >= offset)
+}
+
+/// Prints the records of a batch from an offset on. The inner error says why they cannot be read.
 fn print_batch(
     args: &PrintArgs,
-    (topic, partition): (&Arc<str>, u32),
+    (topic, partition, from): (&Arc<str>, u32, i64),
     header: &BatchHeader,
     batch: &Bytes,
     output: &mut RecordOutput,
@@ -263,6 +273,7 @@ fn print_batch(
     let slice = |bytes: &[u8]| section.slice_ref(bytes);
     for record in RecordIter::new(header, &section) {
         let record = match record {
+            Ok(record) if record.offset(header) < from => continue,
             Ok(record) => record,
             Err(error) => return Ok(Err(error.to_string())),
         };

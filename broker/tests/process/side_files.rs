@@ -80,6 +80,10 @@ fn the_records_of_a_side_file_are_produced_again_while_the_broker_runs() {
     assert_eq!(listed[0]["file"].as_str(), file.to_str());
     assert!(list(data.path(), &[]).ok().text().contains("0 to 6"));
     assert_eq!(print(&file, &[]).ok().text(), "first\nsecond\ncommitted\naborted\nopen\n");
+    assert_eq!(print(&file, &["--from", "1", "--committed"]).ok().text(), "second\ncommitted\n");
+    // The commit has offset 5, and the abort 6.
+    assert_eq!(print(&file, &["--from", "5", "--committed"]).ok().text(), "committed\n");
+    assert_eq!(print(&file, &["--from", "6"]).ok().text(), "aborted\nopen\n");
 
     let printed = print(&file, &["--committed", "--format", "json"]).ok();
     assert_eq!(printed.text().lines().count(), 3);

@@ -69,6 +69,12 @@ pub struct Cut {
     pub end: i64,
     /// The records from `at` on, which are in a side file.
     pub records: u64,
+    /// The offset after the last batch that the source has too, if the cut is before it.
+    #[serde(default)]
+    pub differs_at: Option<i64>,
+    /// How many offsets leave the log and are not copied again, because the source begins after them.
+    #[serde(default)]
+    pub before_source: i64,
 }
 
 impl Failback {

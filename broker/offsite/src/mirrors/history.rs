@@ -23,6 +23,10 @@ const PREFIX: &str = "mirror-history.";
 /// of records that were moved into a side file.
 pub type TopicOffsets = (String, Vec<(i64, u64)>);
 
+/// The partitions of a topic that were cut before the sites differ. For each: its number, and `differs_at`
+/// and `before_source` of its cut.
+pub type EarlyCuts = Vec<(usize, Option<i64>, i64)>;
+
 /// A promotion or a failback.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -34,6 +38,8 @@ struct Event {
     /// The records in side files, also those of the topics that are left out.
     records: u64,
     topics: Vec<TopicOffsets>,
+    /// In the order of `topics`, which earlier releases read in its present form.
+    early_cuts: Vec<EarlyCuts>,
     /// How many further topics have no room in the entry.
     left_out: usize,
 }
@@ -48,11 +54,11 @@ impl Entry for Event {
 
 /// Logs the offsets at which a mirror ends its failback, or else itself. Returns the changes that store them,
 /// and that remove the oldest events.
-pub fn record(shard: &Shard, mirror: &Mirror, mut topics: Vec<TopicOffsets>) -> SettingChanges {
+pub fn record(shard: &Shard, mirror: &Mirror, mut topics: Vec<(TopicOffsets, EarlyCuts)>) -> SettingChanges {
     let is_failback = mirror.stage != MirrorStage::Ending;
     let step = if is_failback { "failback" } else { "promotion" };
     let mut records = 0;
-    for (topic, partitions) in &topics {
+    for ((topic, partitions), _) in &topics {
         let offsets = Vec::from_iter(partitions.iter().map(|(offset, _)| *offset));
         tracing::info!(
             mirror = mirror.name,
@@ -68,6 +74,7 @@ pub fn record(shard: &Shard, mirror: &Mirror, mut topics: Vec<TopicOffsets>) -> 
         bytes += text_of(topic).len() + 1;
         bytes <= MAX_MIRROR_HISTORY_BYTES
     });
+    let (topics, early_cuts): (Vec<_>, Vec<_>) = topics.into_iter().unzip();
     let text = text_of(&Event {
         mirror: mirror.name.clone(),
         from: mirror.spec.from.clone(),
@@ -76,6 +83,7 @@ pub fn record(shard: &Shard, mirror: &Mirror, mut topics: Vec<TopicOffsets>) -> 
         records,
         left_out: count - topics.len(),
         topics,
+        early_cuts,
     });
     shard.with_settings(ByBroker, |settings| {
         let known = Vec::from_iter(settings.under(PREFIX));
@@ -102,22 +110,36 @@ pub fn describe(shard: &Shard, may_see: &dyn Fn(&str) -> bool) -> Result<Vec<Mir
     events.into_iter().map(|event| Ok(event?.describe(may_see))).collect()
 }
 
+/// Says which records of a partition are in a side file, and which of them the source lacks.
+fn note(records: u64, differs_at: Option<i64>, before_source: i64) -> String {
+    if records == 0 {
+        return String::new();
+    }
+    let mut parts = vec![format!("{records} records are in a side file")];
+    if before_source > 0 {
+        parts.push(format!(
+            "its first {before_source} offsets are before the start of the source, and are not copied again"
+        ));
+    }
+    parts.extend(differs_at.map(|offset| format!(
+        "the sites differ from offset {offset} on: produce only what `ringlog side-file print --from {offset}` prints, which the source lacks"
+    )));
+    parts.join("; ")
+}
+
 impl Event {
     fn describe(&self, may_see: &dyn Fn(&str) -> bool) -> MirrorState {
-        let partition = |&(end, records): &(i64, u64)| MirroredPartition {
-            end,
-            source_end: -1,
-            lag_ms: 0,
-            is_stopped: false,
-            trouble: if records > 0 {
-                format!("{records} records are in a side file")
-            } else {
-                String::new()
-            },
-        };
-        let topic = |(name, partitions): &TopicOffsets| MirroredTopic {
-            name: name.clone(),
-            partitions: partitions.iter().map(partition).collect(),
+        let topic = |(index, (name, partitions)): (usize, &TopicOffsets)| {
+            let partition = |(number, &(end, records)): (usize, &(i64, u64))| {
+                let early = self.early_cuts.get(index).and_then(|all| all.iter().find(|one| one.0 == number));
+                let (_, differs_at, before_source) = early.copied().unwrap_or_default();
+                let trouble = note(records, differs_at, before_source);
+                MirroredPartition { end, source_end: -1, lag_ms: 0, is_stopped: false, trouble }
+            };
+            MirroredTopic {
+                name: name.clone(),
+                partitions: partitions.iter().enumerate().map(partition).collect(),
+            }
         };
         MirrorState {
             name: self.mirror.clone(),
@@ -126,7 +148,13 @@ impl Event {
             groups: 0,
             problems: Vec::new(),
             waits_for: self.summary(),
-            topics: self.topics.iter().filter(|(name, _)| may_see(name)).map(topic).collect(),
+            topics: self
+                .topics
+                .iter()
+                .enumerate()
+                .filter(|(_, (name, _))| may_see(name))
+                .map(topic)
+                .collect(),
         }
     }
 

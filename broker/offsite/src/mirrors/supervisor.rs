@@ -156,7 +156,10 @@ async fn end(run: &Run) -> Result<(), String> {
         let reported = reports.partitions(&run.mirror);
         let offsets = |topic: &Arc<Topic>| {
             let all = (0..topic.partitions).filter_map(|number| reported.get(&(topic.id, number)));
-            (topic.name.clone(), all.map(|one| (one.copied_end.unwrap_or(one.end), 0)).collect())
+            (
+                (topic.name.clone(), all.map(|one| (one.copied_end.unwrap_or(one.end), 0)).collect()),
+                Vec::new(),
+            )
         };
         let mut changes =
             history::record(&run.shard, &run.mirror, run.topics().iter().map(offsets).collect());

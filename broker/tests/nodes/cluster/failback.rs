@@ -34,6 +34,13 @@ pub(super) fn cut(offset: i64, records: u32) -> (i64, String) {
     (offset, format!("{records} records are in a side file"))
 }
 
+/// The note about a side file that begins before the offset at which the sites differ.
+fn differs(offset: i64) -> String {
+    format!(
+        "; the sites differ from offset {offset} on: produce only what `ringlog side-file print --from {offset}` prints, which the source lacks"
+    )
+}
+
 /// Copies what the source has, and ends the mirror.
 pub(super) async fn part(sides: &Sides) {
     sides.caught_up().await;
@@ -106,7 +113,7 @@ fn a_single_node_fails_back_with_its_transactions_groups_and_queues() {
         let refused = old.admin().change_mirror("back", MirrorAction::Create(plain)).await.unwrap_err();
         assert!(refused.to_string().contains("has records at 16 offsets; --failback keeps"), "{refused}");
         old.admin().change_mirror("back", MirrorAction::Create(failback_from(1))).await.unwrap();
-        assert_eq!(failed_back(old).await, [cut(10, 5)]);
+        assert_eq!(failed_back(old).await, [(10, cut(10, 5).1 + &differs(11))]);
         sleep(12 * SECOND).await;
         assert_eq!(sides.assert_same().await, 20);
         assert_eq!(machines.kept_aside(SOURCE).await, Vec::from_iter(10..16));
@@ -217,5 +224,27 @@ fn a_failback_is_refused_if_the_settings_of_its_source_would_remove_records() {
         assert_eq!(failed_back(&sides.copy).await, [(10, String::new())]);
         sides.caught_up().await;
         assert_eq!(records(&sides.copy, true).await.len(), 10);
+    });
+}
+
+#[test]
+fn a_failback_that_copies_a_partition_again_says_which_records_the_source_lacks() {
+    run(1, &[], async |machines| {
+        let sides = Sides::start(machines, 1).await;
+        let write_keys = async |client: &Client, keys: Range<u32>| {
+            let producer = client.producer("orders").build().await.unwrap();
+            for key in keys {
+                producer.send(Record::new("value").key(key.to_string())).await.unwrap().await.unwrap();
+            }
+        };
+        alter(&sides.source, &[("cleanup.policy", "compact,delete")]).await;
+        write_keys(&sides.source, 0..10).await;
+        sides.create().await;
+        part(&sides).await;
+        write_keys(&sides.copy, 10..12).await;
+        begin_source_at(4).await;
+        sides.change(MirrorAction::Create(failback_from(SOURCE))).await;
+        let note = "12 records are in a side file; its first 4 offsets are before the start of the source, and are not copied again";
+        assert_eq!(failed_back(&sides.copy).await, [(0, note.to_owned() + &differs(10))]);
     });
 }

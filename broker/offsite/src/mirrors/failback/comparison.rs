@@ -67,7 +67,13 @@ async fn compare(source: &mut Source, copy: &Copy, topic: &Returning) -> Result<
         if topic.is_whole { 0 } else { cut_for(log, &common).await.map_err(|error| error.to_string())? };
     let kept = shard.store().keep_all_aside(log, at).await;
     let kept = kept.map_err(|error| format!("its side file cannot be written: {error}"))?;
-    Ok(Cut { at, end, records: kept.map_or(0, |kept| kept.records) })
+    Ok(Cut {
+        at,
+        end,
+        records: kept.map_or(0, |kept| kept.records),
+        differs_at: common.last.map(|last| last.next_offset()).filter(|offset| *offset > at),
+        before_source: common.source.0.min(end).saturating_sub(at.max(log.start_offset())).max(0),
+    })
 }
 
 /// Searches by bisection for the last batch that is the same on both sides. Usually it is the last one here.

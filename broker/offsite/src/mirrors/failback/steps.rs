@@ -100,7 +100,9 @@ async fn end(run: &Run, failback: &Failback, topics: &[Present<'_>]) -> Result<(
         renew_queues(run, topic).await.map_err(|error| error.to_string())?;
     }
     let offsets = |(topic, one): &Present<'_>| {
-        (topic.name.clone(), one.cuts.iter().map(|cut| (cut.at, cut.records)).collect())
+        let all = (0..).zip(&one.cuts).filter(|(_, cut)| cut.differs_at.is_some() || cut.before_source > 0);
+        let early = all.map(|(number, cut)| (number, cut.differs_at, cut.before_source)).collect();
+        ((topic.name.clone(), one.cuts.iter().map(|cut| (cut.at, cut.records)).collect()), early)
     };
     let mut changes = history::record(shard, mirror, topics.iter().map(offsets).collect());
     let mut begun = Beginnings::of(shard, &mirror.name).map(Rc::unwrap_or_clone);
