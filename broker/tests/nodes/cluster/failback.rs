@@ -248,3 +248,21 @@ fn a_failback_that_copies_a_partition_again_says_which_records_the_source_lacks(
         assert_eq!(failed_back(&sides.copy).await, [(0, note.to_owned() + &differs(10))]);
     });
 }
+
+#[test]
+fn a_failback_names_a_missing_node_before_it_closes_the_topics() {
+    run(1, &[], async |machines| {
+        let sides = Sides::start(machines, 1).await;
+        write(&sides.source, 0..5).await;
+        sides.create().await;
+        part(&sides).await;
+        machines.kill(3);
+        sleep(20 * SECOND).await;
+        sides.change(MirrorAction::Create(failback_from(SOURCE))).await;
+        sleep(10 * SECOND).await;
+        sides.wait_for(|mirror| mirror.unwrap().waits_for.contains("node 3 does not answer")).await;
+        write(&sides.copy, 5..8).await;
+        machines.start(3);
+        assert_eq!(failed_back(&sides.copy).await, [cut(5, 3)]);
+    });
+}

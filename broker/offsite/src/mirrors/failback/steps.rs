@@ -39,9 +39,18 @@ pub async fn next(run: &Run, failback: &Failback) -> Result<(), String> {
 }
 
 async fn begin_cuts(run: &Run, topics: &[Present<'_>]) -> Result<(), String> {
-    close(run, topics).await?;
     let mirror = &run.mirror;
     let reports = Reports::collect(&run.shard).await;
+    if let Some(replicas) = run.shard.replicas() {
+        // A node of an earlier release compares nothing, and would go on to lead, or resume the mirror.
+        let can_cut = |node: u32| reports.of(mirror).any(|one| one.node == node && one.cut.is_some());
+        if let Some(node) = replicas.cluster().nodes.keys().find(|node| !can_cut(**node)) {
+            return Err(format!(
+                "node {node} does not answer, or has an earlier release; start, upgrade or remove it"
+            ));
+        }
+    }
+    close(run, topics).await?;
     let all = Vec::from_iter(topics.iter().map(|(topic, _)| Arc::clone(topic)));
     reports.check_partitions(mirror, &all, |one| {
         let why = if one.error.is_empty() { "it is being compared with the source" } else { &one.error };
@@ -56,15 +65,6 @@ async fn begin_cuts(run: &Run, topics: &[Present<'_>]) -> Result<(), String> {
     let topics = Vec::from_iter(topics.iter().map(with_cuts));
     let shortened = topics.iter().filter(|topic| topic.shortened().next().is_some());
     let mut changes = Vec::from_iter(shortened.map(|topic| (suspended_key(topic.id), Some(String::new()))));
-    if let Some(replicas) = run.shard.replicas().filter(|_| !changes.is_empty()) {
-        // A node of an earlier release would go on to lead, or resume the mirror.
-        let can_cut = |node: u32| reports.of(mirror).any(|one| one.node == node && one.cut.is_some());
-        if let Some(node) = replicas.cluster().nodes.keys().find(|node| !can_cut(**node)) {
-            return Err(format!(
-                "node {node} does not answer, or has an earlier release; start, upgrade or remove it"
-            ));
-        }
-    }
     changes.push(Mirror { failback: Some(Failback { is_cutting: true, topics }), ..mirror.clone() }.stored());
     run.change(changes).await
 }
