@@ -35,6 +35,9 @@ pub struct Mirror {
     /// The offsets of its promotion are in the history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recorded: bool,
+    /// Its promotion has waited for all records of the source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_complete: bool,
     /// The failback in progress. The stage is `Paused` then, so that an earlier release copies nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failback: Option<Failback>,
@@ -128,6 +131,7 @@ impl Mirror {
             cluster: String::new(),
             spec,
             is_recorded: false,
+            is_complete: false,
             failback: None,
         }
     }

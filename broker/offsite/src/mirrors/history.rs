@@ -34,6 +34,8 @@ struct Event {
     mirror: String,
     from: Vec<String>,
     is_failback: bool,
+    /// The promotion has waited for all records of the source.
+    is_complete: bool,
     at_ms: i64,
     /// The records in side files, also those of the topics that are left out.
     records: u64,
@@ -79,6 +81,7 @@ pub fn record(shard: &Shard, mirror: &Mirror, mut topics: Vec<(TopicOffsets, Ear
         mirror: mirror.name.clone(),
         from: mirror.spec.from.clone(),
         is_failback,
+        is_complete: mirror.is_complete,
         at_ms: wall_clock_ms(),
         records,
         left_out: count - topics.len(),
@@ -163,6 +166,10 @@ impl Event {
         let from = self.from.join(",");
         let time = jiff::Timestamp::from_millisecond(self.at_ms).unwrap_or_default();
         let what = match (self.is_failback, records) {
+            (false, _) if self.is_complete => {
+                "was promoted with all records that its source had; new records begin at these offsets"
+                    .to_owned()
+            }
             (false, _) => {
                 "was promoted; the records that its source has from these offsets on are not here".to_owned()
             }

@@ -143,7 +143,8 @@ async fn promote(
             return Err(GROUPS_ARE_COPIED.to_owned());
         }
     }
-    run.change(vec![Mirror { stage: MirrorStage::Ending, ..run.mirror.clone() }.stored()]).await
+    run.change(vec![Mirror { stage: MirrorStage::Ending, is_complete: true, ..run.mirror.clone() }.stored()])
+        .await
 }
 
 /// The second stage of a promotion.

@@ -266,3 +266,22 @@ fn a_failback_names_a_missing_node_before_it_closes_the_topics() {
         assert_eq!(failed_back(&sides.copy).await, [cut(5, 3)]);
     });
 }
+
+#[test]
+fn only_a_promotion_that_has_not_waited_speaks_of_missing_records() {
+    for (action, words) in [
+        (MirrorAction::Promote, "with all records that its source had"),
+        (MirrorAction::PromoteNow, "are not here"),
+    ] {
+        run(1, &[], async |machines| {
+            let sides = Sides::start(machines, 1).await;
+            write(&sides.source, 0..5).await;
+            sides.create().await;
+            sides.caught_up().await;
+            sides.change(action.clone()).await;
+            sides.ended().await;
+            let event = sides.copy.admin().mirror_history().await.unwrap().remove(0);
+            assert!(event.waits_for.contains(words), "{event:?}");
+        });
+    }
+}
