@@ -408,6 +408,8 @@ const MUTANTS: &[Mutant] = &[
         .found_by(Finder::Remote),
     mutant("copy-into-old-folder", "a copy that begins again changes earlier points", "T8 operator")
         .found_by(Finder::Broker),
+    mutant("gap-before-journals", "a copy that begins again has points with a gap", "T8 operator")
+        .found_by(Finder::Broker),
     mutant("row-goes-back", "a paused topic loses its backup at a restart", "T8 operator")
         .found_by(Finder::Broker),
     mutant("late-is-dead", "a running cluster loses its store and its objects", "T8 operator")

@@ -3,6 +3,7 @@
 //! Invariant: a row names only offsets that the store has confirmed. Tested by
 //! `each_exact_point_restores_whole_transactions_and_the_offsets_of_their_groups`.
 
+use std::ops::Range;
 use std::rc::Rc;
 
 use ringlog_broker_base::limits::MAX_JOURNALED_BYTES;
@@ -23,8 +24,8 @@ use super::uploads::read_block;
 /// A log at the moment of a point.
 pub struct NotedLog {
     leadership: Rc<Leadership>,
-    /// The journals of earlier points end here.
-    journaled_end: i64,
+    /// The offsets in the journals of earlier points.
+    journaled: Range<i64>,
 }
 
 /// A partition at the moment of a point: its row, and the logs in it.
@@ -34,8 +35,12 @@ pub type Noted = (Row, Vec<NotedLog>);
 pub fn note(link: &Link, log: &Rc<Partition>, number: u64) -> (LogRow, NotedLog, bool) {
     let leadership = link.leadership(log);
     let part = log.remote_part().expect("it is prepared").clone();
-    let known = leadership.journaled.get().filter(|(_, end)| *end > part.end);
-    let (first_point, journaled_end) = known.unwrap_or((number, part.end));
+    // The segments may end before the journals begin: a copy that was switched off and on has none.
+    let known = leadership.journaled.borrow().clone().filter(|(_, offsets)| {
+        offsets.contains(&part.end) || mutant("gap-before-journals") && offsets.end > part.end
+    });
+    let (first_point, journaled) = known.unwrap_or((number, part.end..part.end));
+    let journaled_end = journaled.end;
     let is_paused = log.config().is_copy_paused;
     // A large backlog is left out of the journal, or it would be uploaded twice.
     let is_backlog = log.bytes_from(journaled_end).0 > MAX_JOURNALED_BYTES;
@@ -50,7 +55,7 @@ pub fn note(link: &Link, log: &Rc<Partition>, number: u64) -> (LogRow, NotedLog,
     let row = LogRow { part, end, first_point, writer: leadership.writer, producers };
     (
         row,
-        NotedLog { leadership, journaled_end },
+        NotedLog { leadership, journaled },
         is_paused || is_known && !is_backlog && log.copyable_end().is_none(),
     )
 }
@@ -87,8 +92,9 @@ pub async fn write(
     let mut journaled = Vec::new();
     for (row, logs) in noted {
         if add(&link, &mut journal, &row, &logs).await? {
-            let ends = row.logs().map(|(_, log)| (log.first_point, log.end));
-            journaled.extend(logs.into_iter().map(|log| log.leadership).zip(ends));
+            for (log, (_, of_row)) in logs.into_iter().zip(row.logs()) {
+                journaled.push((log.leadership, (of_row.first_point, log.journaled.start..of_row.end)));
+            }
             share.rows.push(row);
         }
         turn.step().await;
@@ -98,7 +104,9 @@ pub async fn write(
     if !mutant("point-before-journal") {
         flushed?;
     }
-    journaled.iter().for_each(|(leadership, ends)| leadership.journaled.set(Some(*ends)));
+    for (leadership, offsets) in journaled {
+        leadership.journaled.replace(Some(offsets));
+    }
     // After a crash, no replica must go back to a start or a branch that the collector has given up.
     link.shard.store().store_remote_parts().await.map_err(|error| Error::Unavailable(error.to_string()))?;
     let name = names::share(link.home(), number, shard);
@@ -107,8 +115,8 @@ pub async fn write(
 
 /// Adds the new records of a partition. Returns false if this node cannot read them any more.
 async fn add(link: &Link, journal: &mut JournalWriter, row: &Row, logs: &[NotedLog]) -> Result<bool, Error> {
-    for ((id, of_row), NotedLog { leadership, journaled_end }) in row.logs().zip(logs) {
-        let mut next = *journaled_end;
+    for ((id, of_row), NotedLog { leadership, journaled }) in row.logs().zip(logs) {
+        let mut next = journaled.end;
         while next < of_row.end {
             let read = read_block(link, &leadership.log, next..of_row.end).await;
             let Some((batches, end)) = read.ok().filter(|_| leadership.is_current(&link.shard)) else {

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,9 +106,9 @@ pub(super) struct Leadership {
     pub is_busy: Cell<bool>,
     /// When the log's segments were last listed for retention, and the version of its remote part after that.
     pub listed: Cell<Option<(Instant, u32)>>,
-    /// The first point with a journal of the log that is still needed, and the end offset of the last
-    /// journal.
-    pub journaled: Cell<Option<(u64, i64)>>,
+    /// The first point with a journal of the log that is still needed, and the offsets that the journals have
+    /// from that point on.
+    pub journaled: RefCell<Option<(u64, Range<i64>)>>,
 }
 
 /// The partitions of a topic that a shard leads.

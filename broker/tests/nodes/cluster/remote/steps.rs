@@ -74,6 +74,26 @@ fn a_copy_that_is_switched_off_and_on_changes_no_point_and_no_restored_topic() {
 }
 
 #[test]
+fn the_first_point_after_a_copy_is_switched_off_and_on_has_all_records() {
+    run_and_find(1, &[], &["gap-before-journals"], async |machines| {
+        let site = Site::alone_with_store(machines, 600).await;
+        site.create("orders", 1, &[("segment.bytes", "16384")]).await;
+        site.write("orders", 0..COUNT).await;
+        sleep(3 * SECOND).await;
+        site.write("orders", COUNT..COUNT + 1).await;
+        site.point().await;
+        site.alter("orders", &[("remote.storage.enable", "false")]).await.unwrap();
+        site.alter("orders", &[("remote.storage.enable", "true"), ("segment.bytes", "1048576")])
+            .await
+            .unwrap();
+        site.point().await;
+        assert_eq!(site.faults().await, [""; 0]);
+        site.restore_as("orders", "saved", None).await;
+        assert_eq!(numbers(&site.read("saved").await), Vec::from_iter(0..=COUNT));
+    });
+}
+
+#[test]
 fn a_paused_topic_keeps_its_backup_at_a_restart() {
     run_and_find(1, &["objects collected"], &["row-goes-back"], async |machines| {
         let site = Site::alone_with_store(machines, 5).await;
