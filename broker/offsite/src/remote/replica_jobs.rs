@@ -13,7 +13,7 @@ use ringlog_broker_engine::ops::owners::named;
 use ringlog_broker_engine::shard::state::Shard;
 use ringlog_reactor::marks::reached;
 use ringlog_reactor::{sleep, spawn, wall_clock_ms};
-use ringlog_storage::{Partition, PartitionId};
+use ringlog_storage::{Partition, PartitionId, RemotePart};
 use serde::{Deserialize, Serialize};
 
 use super::filling::{common_end, fill};
@@ -134,6 +134,15 @@ async fn work(link: &Link, records: &Partition, copies: bool) -> Result<Outcome,
     {
         let log =
             shard.store().partition(stored.id).ok_or("it has not created all logs of the partition yet")?;
+        if is_superseded(&stored, &log) {
+            reached("point of a superseded history");
+            outcome.notes.push(format!(
+                "the newest restore point of partition {} is from before a failback or an election, so it may have records that were cut off, and nothing is copied; {}",
+                stored.id.label(),
+                advice(link, &stored, &log)
+            ));
+            return Ok(outcome);
+        }
         let replica = copies.then(|| Leaderless::new(replicas, stored.id)).transpose()?;
         stored.add_later_segments(objects).await.map_err(|error| error.to_string())?;
         // Retention and deletions after the point stay in effect.
@@ -165,6 +174,15 @@ async fn work(link: &Link, records: &Partition, copies: bool) -> Result<Outcome,
         }));
     }
     Ok(outcome)
+}
+
+/// Whether a replica has begun a branch after the point. Compaction begins branches, too, but cuts no record.
+fn is_superseded(stored: &StoredLog, log: &Partition) -> bool {
+    let order = |part: &RemotePart| (part.last_branch().epoch, part.last_branch().copied_ms);
+    let is_later = |own: &RemotePart| {
+        own.last_branch().home == stored.part.last_branch().home && order(own) > order(&stored.part)
+    };
+    log.config().compaction.is_none() && log.remote_part().is_some_and(|own| is_later(&own))
 }
 
 /// The offset at which a log got its first record of this epoch or a later one, or will get it.

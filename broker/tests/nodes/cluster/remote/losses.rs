@@ -94,6 +94,18 @@ fn assert_in_place(records: &[Seen], count: u32) {
 }
 
 #[test]
+fn a_replica_is_not_filled_from_a_point_of_an_earlier_history() {
+    run(3, &["point of a superseded history"], async |machines| {
+        let site = Site::start(machines, 1000).await;
+        let (_, late) = site.leave_late_follower(machines, SMALL_SEGMENTS).await;
+        machines.elect(late).await;
+        sleep(5 * SECOND).await;
+        let said = site.compare(late, false).await.unwrap();
+        assert!(said.contains("nothing is copied") && said.contains("--as orders-saved"), "{said}");
+    });
+}
+
+#[test]
 fn an_archive_with_one_replica_goes_on_from_the_end_of_the_store() {
     run(3, &[], async |machines| {
         let site = Site::start(machines, 1000).await;
