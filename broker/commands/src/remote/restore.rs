@@ -156,7 +156,7 @@ pub fn run(args: &RestoreArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Checks the newest point too, which the drill may not have restored.
+/// Checks the point of `--at`, or else the newest, which the drill may not have restored.
 fn end_drill(admin: &Admin) -> Result<(), Failure> {
     let found = check::wait(admin, false)?;
     check::lines(&found, false).iter().for_each(|line| say!("{}", one_line(line)));

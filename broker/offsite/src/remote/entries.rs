@@ -96,6 +96,9 @@ pub struct Definition {
     /// The store has moved to this address, and no check has found all objects there yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unchecked: bool,
+    /// The home and the number of the point that a drill has named by its time. A check takes that point.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drilled: Option<(u64, u64)>,
 }
 
 /// What a cluster does with its store.

@@ -23,7 +23,7 @@ use super::preparation::{fits, may_take_over, new_topics, summary, unfinished};
 use super::registry::Remote;
 use super::source::{Source, listed};
 use super::stores::{check_nodes, move_in, read_only};
-use super::takeover::wait_for_silence;
+use super::takeover::{about_newest_point, wait_for_silence};
 
 /// Begins a restore. The cluster continues it in the background.
 pub async fn begin(remote: &Remote, spec: RestoreSpec) -> Result<RemoteReply, TopicError> {
@@ -55,16 +55,22 @@ pub async fn begin(remote: &Remote, spec: RestoreSpec) -> Result<RemoteReply, To
     check_topics(shard, &restore, &point).await?;
     check_nodes(shard, objects.address(), home).await?;
     let mut changes = vec![Restore::change(Some(&restore)), Outcome::change(None)];
+    let mut given_up = None;
     if spec.topic.is_none() {
         let mut definition = read_only(shard, objects.address().clone(), source.lineage.ids());
         if let Some((point_ms, keep_ms)) = point.times {
             (definition.point_ms, definition.keep_ms) = (point_ms, keep_ms);
         }
-        if !spec.is_drill {
+        if spec.is_drill {
+            definition.drilled = spec.at_ms.map(|_| (home, number));
+        } else {
             if !spec.is_urgent
                 && let Some(waits) = wait_for_silence(remote, objects, &source.lineage).await?
             {
                 return Ok(RemoteReply { waits: Some(waits), ..RemoteReply::default() });
+            }
+            if source.lineage.points().next_back().is_some_and(|newest| newest.name != chosen.name) {
+                given_up = about_newest_point(objects, &source.lineage, definition.keep_ms).await;
             }
             definition = move_in(shard, objects, &source.lineage, definition).await?;
         }
@@ -72,7 +78,7 @@ pub async fn begin(remote: &Remote, spec: RestoreSpec) -> Result<RemoteReply, To
     }
     replace::<Restore>(shard, None, changes).await?;
     let brings = summary(&restore, &point, &source.cluster_of(home), &|_| true);
-    let notes = brings.into_iter().chain(notes(shard, &restore, &point)).collect();
+    let notes = brings.into_iter().chain(notes(shard, &restore, &point)).chain(given_up).collect();
     Ok(RemoteReply { points: vec![listed(&chosen)], notes, ..RemoteReply::default() })
 }
 

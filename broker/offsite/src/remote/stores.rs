@@ -27,7 +27,7 @@ use super::entries::{
 use super::messages::{about, counted, failed, refused};
 use super::registry::{Remote, all_topics};
 use super::requests::{Reply, Request, ask, nodes, reports};
-use super::takeover::wait_for_silence;
+use super::takeover::{about_newest_point, wait_for_silence};
 
 const LEAST_POINT_MS: u64 = 1_000;
 /// The most restore points that are kept. The limit exists because the collector reads each of them.
@@ -62,6 +62,7 @@ pub fn read_only(shard: &Shard, address: Address, adopted: Vec<u64>) -> Definiti
         keep_ms: DEFAULT_KEEP_MS,
         rates: [0; 2],
         is_unchecked: false,
+        drilled: None,
     }
 }
 
@@ -72,7 +73,7 @@ pub async fn move_in(
     lineage: &Lineage,
     mut definition: Definition,
 ) -> Result<Definition, TopicError> {
-    definition.adopted = lineage.ids();
+    (definition.adopted, definition.drilled) = (lineage.ids(), None);
     homes::try_out(objects).await.map_err(failed(objects))?;
     let home =
         homes::create(objects, &shard.node().cluster, &definition.adopted).await.map_err(failed(objects))?;
@@ -118,6 +119,7 @@ pub async fn set(remote: &Remote, spec: RemoteSpec) -> Result<RemoteReply, Topic
     let has_moved = known.is_some_and(|known| !known.address.is_same_place(&next.address));
     next.is_unchecked |= has_moved;
     let mut changes = Vec::new();
+    let mut given_up = None;
     // Other settings can be changed during an outage.
     if spec.address.is_some() && !is_own(shard, &objects, known).await? {
         let lineage = Lineage::read(&objects).await.map_err(failed(&objects))?;
@@ -133,12 +135,16 @@ pub async fn set(remote: &Remote, spec: RemoteSpec) -> Result<RemoteReply, Topic
         {
             return Ok(RemoteReply { waits: Some(waits), ..RemoteReply::default() });
         }
+        if known.is_some() {
+            given_up = about_newest_point(&objects, &lineage, next.keep_ms).await;
+        }
         next = move_in(shard, &objects, &lineage, next).await?;
         changes.push(LastPoint::change(None));
     }
     changes.push(Definition::change(Some(&next)));
     replace(shard, seen.as_ref(), changes).await?;
     let mut notes = if known.is_none() { notes(shard) } else { Vec::new() };
+    notes.extend(given_up);
     notes.extend(known.filter(|_| has_moved).map(|known| {
         format!(
             "the new address lacks what was uploaded after your copy; copy those objects from {} now. `ringlog remote status` has a problem while some are missing",

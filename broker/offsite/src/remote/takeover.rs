@@ -21,7 +21,7 @@ use ringlog_remote::point::Point;
 use ringlog_remote::{homes, names};
 
 use super::entries::{DEFAULT_POINT_MS, Definition};
-use super::messages::{failed, refused};
+use super::messages::{counted, failed, refused, time};
 use super::registry::{Link, Remote, Signs, Watch, Work};
 
 /// Watches a store for signs of life. Returns the time of its newest point, and the milliseconds after which
@@ -87,6 +87,22 @@ async fn longest_period(objects: &Objects, lineage: &Lineage) -> Result<Duration
         longest_ms = longest_ms.max(every_ms.min(u32::MAX.into()));
     }
     Ok(Duration::from_millis(longest_ms))
+}
+
+/// The note for a cluster that takes a store over, and does not go on from its newest point.
+pub async fn about_newest_point(objects: &Objects, lineage: &Lineage, keep_ms: u64) -> Option<String> {
+    let newest = lineage.points().next_back()?;
+    let count = |point: Point| {
+        let records = point.topics.iter().map(|topic| point.records_of(topic.id)).sum();
+        format!("has {} in {}", counted(records, "record"), counted(point.topics.len() as u64, "topic"))
+    };
+    let content =
+        Point::read_into(objects, newest, count).await.unwrap_or_else(|_| "cannot be read".to_owned());
+    Some(format!(
+        "the newest restore point {content}, and this cluster does not go on from it. The records that this cluster lacks are lost when that point expires. At least until {}, `ringlog restore --topic TOPIC --as NAME --at {}` brings them back",
+        time(newest.name.time_ms.saturating_add(keep_ms as i64)),
+        time(newest.name.time_ms),
+    ))
 }
 
 /// Finds out whether this cluster was replaced, and leaves signs from then on. Runs on shard 0 of each node,

@@ -94,6 +94,49 @@ fn the_first_point_after_a_copy_is_switched_off_and_on_has_all_records() {
 }
 
 #[test]
+fn a_cluster_that_takes_its_store_back_names_the_records_of_its_successor() {
+    run(1, &[], async |machines| {
+        let old = Site::alone_with_store(machines, 600).await;
+        old.create("orders", 1, &[]).await;
+        old.write("orders", 0..10).await;
+        old.point().await;
+        machines.kill(1);
+        let new = Site::alone(machines, 2, &old.bucket).await;
+        new.restore_all().await;
+        new.write("orders", 10..25).await;
+        new.point().await;
+        machines.kill(2);
+        let old = Site::alone(machines, 1, &old.bucket).await;
+        let spec = RemoteSpec { address: address(), is_urgent: true, ..RemoteSpec::default() };
+        let notes = old.ask(RemoteRequest::Set(spec)).await.unwrap().notes.join("\n");
+        assert!(notes.contains("has 25 records in 1 topic") && notes.contains("--at"), "{notes}");
+    });
+}
+
+#[test]
+fn a_drill_checks_the_point_that_it_names_and_a_restore_names_the_later_ones() {
+    run(1, &[], async |machines| {
+        let site = Site::alone_with_store(machines, 600).await;
+        site.create("orders", 1, &[]).await;
+        site.write("orders", 0..10).await;
+        let time_ms = site.point().await;
+        site.write("orders", 10..25).await;
+        site.point().await;
+        machines.kill(1);
+        let early =
+            RestoreSpec { from: address(), at_ms: Some(time_ms), is_urgent: true, ..RestoreSpec::default() };
+        let drill = Site::alone(machines, 2, &site.bucket).await;
+        drill.ask(RemoteRequest::Restore(RestoreSpec { is_drill: true, ..early.clone() })).await.unwrap();
+        sleep(5 * SECOND).await;
+        let check = drill.ask(RemoteRequest::BeginCheck(false)).await.unwrap().check.unwrap();
+        assert_eq!(check.point_ms, time_ms);
+        let new = Site::alone(machines, 3, &site.bucket).await;
+        let notes = new.ask(RemoteRequest::Restore(early)).await.unwrap().notes.join("\n");
+        assert!(notes.contains("the newest restore point has 25 records"), "{notes}");
+    });
+}
+
+#[test]
 fn a_paused_topic_keeps_its_backup_at_a_restart() {
     run_and_find(1, &["objects collected"], &["row-goes-back"], async |machines| {
         let site = Site::alone_with_store(machines, 5).await;
