@@ -76,9 +76,14 @@ async fn describe_cluster(
             ..describe(node, known, listener, shares.get(&node).copied().unwrap_or_default())
         }
     });
+    // A node with a new disk has no vote, although the leader removes its old one only a moment later.
+    let voters = cluster
+        .voters
+        .iter()
+        .filter(|voter| cluster.nodes.get(&voter.node).is_none_or(|known| known.info.data == voter.data));
     DescribeClusterReply {
         controller: quorum.leader().1.filter(|_| is_current).unwrap_or(0),
-        voters: cluster.voters.iter().map(|voter| voter.node).collect(),
+        voters: voters.map(|voter| voter.node).collect(),
         nodes: nodes.collect(),
         partitions: topic.map_or(Vec::new(), |id| replicas(&cluster, id)),
     }
