@@ -615,7 +615,7 @@ mod tests {
         let truncated = Some(ConsumeError::Truncated { partition: 0, offset: 1 });
         assert_eq!(subscription.state.lock().bad, truncated);
         subscription.deliver(&batch(7, 1), 9);
-        assert!(matches!(subscription.state.lock().next, Position::Offset(5)), "nothing comes behind it");
+        assert!(matches!(subscription.state.lock().next, Position::Offset(5)), "nothing comes after it");
     }
 
     #[test]

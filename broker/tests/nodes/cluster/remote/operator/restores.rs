@@ -59,7 +59,7 @@ impl Operator<'_> {
         self.forget_expired().await;
         let has_expired = spec.from.is_none() && self.points.iter().all(|one| one.time_ms != known.time_ms);
         assert!(has_expired, "{spec:?}: {begun:?}");
-        // An earlier cluster's clock may have been behind, so that it has a point up to that time.
+        // An earlier cluster's clock may have been slow, so that it has a point up to that time.
         if begun.is_ok() {
             self.site.restored().await;
             self.site.admin.delete_topic(name).await.unwrap();
